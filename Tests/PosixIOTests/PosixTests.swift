@@ -36,6 +36,27 @@ func withTemporaryFolder(_ body: (PosixFileSystem, String) throws -> Void) throw
         }
     }
 
+    /// In a process of its own, because it lowers the limit of open files.
+    @Test func filesLeaveTheLastDescriptorsFree() async {
+        await #expect(processExitsWith: .success) { try PosixTests.openUntilRefused() }
+    }
+
+    private static func openUntilRefused() throws {
+        var limit = rlimit(rlim_cur: 200, rlim_max: 200)
+        try #require(setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0)
+        try withTemporaryFolder { files, folder in
+            var opened: [any File] = []
+            let refusal = #expect(throws: FileIOError.self) {
+                for number in 0..<200 { opened.append(try files.open(folder + "/\(number)", .create)) }
+            }
+            #expect(refusal?.reason == .tooManyOpenFiles)
+            // Listing needs a descriptor, and the file that was refused was not made.
+            #expect(try files.list(folder).count == opened.count)
+            opened.removeLast(5)
+            opened.append(try files.open(folder + "/0", .read))
+        }
+    }
+
     @Test func descriptorsAreClosed() throws {
         try withTemporaryFolder { files, folder in
             let before = try files.list("/proc/self/fd").count

@@ -39,6 +39,7 @@ public final class PosixFileSystem: FileSystem {
         _ path: String, _ mode: OpenMode, _ caching: FileCaching
     ) throws(FileIOError) -> PosixFile {
         try kernel.throwPendingCloseFailure()
+        if DescriptorReserve.ofFiles.isReached { throw FileIOError(operation: .open, path: path, errno: EMFILE) }
         let access =
             switch mode {
             case .read: O_RDONLY

@@ -6,6 +6,7 @@
 import Cluster
 import Glibc
 import NIOCore
+import PosixIO
 
 final class AcceptPause: ChannelInboundHandler {
     typealias InboundIn = any Channel
@@ -36,7 +37,7 @@ final class AcceptPause: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         context.fireChannelRead(data)
-        if DescriptorReserve.isReached {
+        if DescriptorReserve.ofListeners.isReached {
             rest(context, because: EMFILE)
         } else {
             hasReported = false
@@ -71,7 +72,7 @@ final class AcceptPause: ChannelInboundHandler {
         let handler = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         pause = context.eventLoop.scheduleTask(in: .milliseconds(Self.milliseconds)) {
             let (pause, context) = handler.value
-            if DescriptorReserve.isReached { return pause.wait(context) }
+            if DescriptorReserve.ofListeners.isReached { return pause.wait(context) }
             pause.pause = nil
             pause.setReading(true, context)
         }
