@@ -272,7 +272,7 @@ let package = Package(
         tests(
             "LoadGenTests",
             ["Base", "LoadGen", "LabKit", "Records", "StrataClient", "Storage", "Memory", "IOBackend", arguments]
-                + nio),
+                + grpc + nio),
         tests("ClusterProcessTests", ["Base", "Server", "LoadGen", "LabKit", "StrataClient", "TestSupport"]),
     ]
 )

@@ -25,7 +25,7 @@ struct PeersCommand: ParsableCommand, DirectCommand {
 
     @OptionGroup var options: BlockOptions
 
-    @Option(help: "Seconds of each measurement of io, kv and log (default: 3, of io 2; with --quick 1 and 0.5).")
+    @Option(help: "Seconds of each measurement of io, kv and log (default: 2, of log 3; with --quick 1, of io 0.5).")
     var seconds: Double?
 
     @Option(help: "Keys of storage (default: 1 million, with --quick a quarter).")
@@ -51,6 +51,9 @@ struct PeersCommand: ParsableCommand, DirectCommand {
         size.diskSeconds = seconds ?? size.diskSeconds
         return size
     }
+
+    /// Shorter than that of a log, because each measurement of keys has two windows: writes and reads.
+    var keyValueSeconds: Double { seconds ?? (options.quick ? 1 : 2) }
 
     var storageSize: StorageGroup.Size {
         StorageGroup.Size(

@@ -7,7 +7,7 @@ enum Blocking {
         let value = Mutex<Result<Value, LoadGenError>?>(nil)
     }
 
-    /// Runs `body` on Swift's pool and waits for it. Only for the main thread, never from inside the pool.
+    /// Runs `body` on Swift's pool and waits for it. Never call it from inside the pool.
     static func run<Value: Sendable>(
         _ body: @escaping @Sendable () async throws -> Value
     ) throws(LoadGenError) -> Value {

@@ -13,9 +13,10 @@ struct PeerLoad: Sendable {
     static let recordBytes = 100
 
     /// Writes random keys, then reads them.
-    /// - Parameter isEtcd: speaks etcd's JSON gateway in place of the Redis protocol.
     /// - Returns: writes a second, their p99 in milliseconds, and the same of reads.
-    func keyValue(_ endpoint: SocketAddress, isEtcd: Bool, seed: UInt64) throws(LoadGenError) -> [Double] {
+    func keyValue(_ endpoint: SocketAddress, by driver: any KeyValueDriver, seed: UInt64) throws(LoadGenError)
+        -> [Double]
+    {
         let plan = plan(endpoint, seed: seed)
         let codec = KeyValueCodec(seed: seed, valueBytes: Self.valueBytes)
         let shares = plan.shares
@@ -25,23 +26,11 @@ struct PeerLoad: Sendable {
                 KeyValueScenario.keys * UInt32(index) / count..<KeyValueScenario.keys * UInt32(index + 1) / count
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: seed)
         }
-        let written: (figures: [Double], workloads: [KeyValueWriter])
-        if isEtcd {
-            let outcome = try run(plan, writers.map(EtcdGateway.init))
-            written = (outcome.figures, outcome.workloads.map(\.inner))
-        } else {
-            written = try run(plan, writers)
-        }
+        let written = try run(plan, writers, by: driver)
         let readers = zip(shares, written.workloads).map { clients, writer in
             KeyValueReader(codec: codec, ledger: writer.ledger, clients: clients, seed: seed)
         }
-        let read: (figures: [Double], workloads: [KeyValueReader])
-        if isEtcd {
-            let outcome = try run(plan, readers.map(EtcdGateway.init))
-            read = (outcome.figures, outcome.workloads.map(\.inner))
-        } else {
-            read = try run(plan, readers)
-        }
+        let read = try run(plan, readers, by: driver)
         if let wrong = read.workloads.lazy.flatMap(\.findings.examples).first { throw .failed("wrong data: \(wrong)") }
         return written.figures + read.figures
     }
@@ -52,7 +41,7 @@ struct PeerLoad: Sendable {
     func append(_ endpoint: SocketAddress, _ request: (Int) -> PeerRequest) throws(LoadGenError) -> [Double] {
         let plan = plan(endpoint, seed: 0)
         let workloads = plan.shares.map { RepeatedRequest($0.map(request), firstClient: $0.lowerBound) }
-        return try run(plan, workloads).figures
+        return try run(plan, workloads, by: RESPDriver()).figures
     }
 
     /// As ``append(_:_:)``, by Strata's own client: as many senders, each with one record under way.
@@ -74,13 +63,12 @@ struct PeerLoad: Sendable {
     }
 
     private func run<Workload: ClosedLoopWorkload>(
-        _ plan: KeyValuePlan, _ workloads: [Workload]
+        _ plan: KeyValuePlan, _ workloads: [Workload], by driver: any KeyValueDriver
     ) throws(LoadGenError) -> (figures: [Double], workloads: [Workload]) {
         let shares = plan.shares
         let results = WorkerThread.runAll(shares.count, name: "closed-loop") { index in
             do throws(LoadGenError) {
-                return Result<_, LoadGenError>.success(
-                    try ClosedLoop.run(plan.loop(shares[index]), workloads[index], live: LiveCounters()))
+                return Result<_, LoadGenError>.success(try driver.run(plan.loop(shares[index]), workloads[index]))
             } catch {
                 return .failure(error)
             }

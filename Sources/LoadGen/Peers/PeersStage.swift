@@ -37,10 +37,10 @@ enum PeersStage {
 
     private static func pairs(_ command: PeersCommand, _ paths: [PeerProgram: String], loadgen: String) -> [Pair] {
         let server = EmbeddedCluster.serverPath(beside: loadgen)
-        let load = PeerLoad(warmupSeconds: 0.5, windowSeconds: command.size.serverSeconds)
-        func servers(_ work: ServerPair.Work) -> [Pair] {
+        func servers(_ pairs: [ServerPair], seconds: Double) -> [Pair] {
+            let load = PeerLoad(warmupSeconds: 0.5, windowSeconds: seconds)
             let syncsNATS = paths[.nats].map { PeerServers.syncsNATS(version: PeerProgram.version($0)) } ?? false
-            return ServerPair.all.filter { $0.work == work }.map { pair in
+            return pairs.map { pair in
                 Pair(
                     program: pair.peer,
                     work: pair.work(
@@ -48,6 +48,8 @@ enum PeersStage {
                         server: server))
             }
         }
+        let keys = { servers(ServerPair.keyValue, seconds: command.keyValueSeconds) }
+        let logs = { servers(ServerPair.log, seconds: command.size.serverSeconds) }
         let storage = {
             StorageGroup.all.map { group in
                 Pair(
@@ -63,9 +65,9 @@ enum PeersStage {
         return switch command.suite {
         case .storage: storage()
         case .io: disks()
-        case .kv: servers(.keyValue)
-        case .log: servers(.log)
-        case .all: servers(.keyValue) + servers(.log) + storage() + disks()
+        case .kv: keys()
+        case .log: logs()
+        case .all: keys() + logs() + storage() + disks()
         }
     }
 
@@ -77,8 +79,10 @@ enum PeersStage {
             return ["\(version): appendfsync always, one node; it has no quorum of synced nodes to compare."]
         case .etcd:
             return [
-                "\(version): syncs on a majority, linearizable reads; asked through its JSON gateway, which takes more "
-                    + "of etcd's processor time than gRPC does."
+                "\(version): syncs on a majority, linearizable reads; both sides of a pair get the same protocol "
+                    + "from the same client. By HTTP, etcd's JSON gateway translates each request to gRPC, which costs "
+                    + "it processor time. By gRPC, the client needs more of the shared processors than a bare socket "
+                    + "does, which moves the ratio towards 1."
             ]
         case .nats:
             return [

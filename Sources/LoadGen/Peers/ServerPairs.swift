@@ -5,8 +5,15 @@ import LabKit
 
 /// One peer and Strata, with the same number of nodes.
 struct ServerPair: Sendable {
-    enum Work: Sendable {
-        case keyValue
+    /// The protocol by which both sides get their keys.
+    enum Wire: String, Sendable {
+        case resp = "RESP"
+        case http = "HTTP"
+        case grpc = "gRPC"
+    }
+
+    enum Work: Hashable, Sendable {
+        case keyValue(Wire)
         case log
     }
 
@@ -15,11 +22,30 @@ struct ServerPair: Sendable {
     let nodes: Int
 
     /// In the order of the table.
-    static let all = [
-        ServerPair(work: .keyValue, peer: .redis, nodes: 1), ServerPair(work: .keyValue, peer: .etcd, nodes: 1),
-        ServerPair(work: .keyValue, peer: .etcd, nodes: 3), ServerPair(work: .log, peer: .redis, nodes: 1),
-        ServerPair(work: .log, peer: .nats, nodes: 1), ServerPair(work: .log, peer: .nats, nodes: 3),
+    static let keyValue = [
+        ServerPair(work: .keyValue(.resp), peer: .redis, nodes: 1),
+        ServerPair(work: .keyValue(.http), peer: .etcd, nodes: 1),
+        ServerPair(work: .keyValue(.http), peer: .etcd, nodes: 3),
+        ServerPair(work: .keyValue(.grpc), peer: .etcd, nodes: 3),
     ]
+    static let log = [
+        ServerPair(work: .log, peer: .redis, nodes: 1), ServerPair(work: .log, peer: .nats, nodes: 1),
+        ServerPair(work: .log, peer: .nats, nodes: 3),
+    ]
+
+    private var title: String {
+        guard case .keyValue(let wire) = work else { return "log \(peerName)" }
+        return "kv \(peerName) by \(wire.rawValue)"
+    }
+
+    private var sides: [String] {
+        switch work {
+        case .keyValue(.resp): [peerName, "Strata RESP"]
+        case .keyValue(.http): ["\(peerName) JSON gateway", "Strata HTTP"]
+        case .keyValue(.grpc): ["\(peerName) gRPC", "Strata gRPC"]
+        case .log: [peerName, "Strata"]
+        }
+    }
 
     private var peerName: String {
         switch peer {
@@ -35,13 +61,13 @@ struct ServerPair: Sendable {
     func work(_ load: PeerLoad, isDurable: Bool, program: String, server: String) -> ComparedWork {
         let place = nodes == 1 ? "one node" : "three nodes"
         let safety = isDurable ? "fsync" : "page cache against fsync"
-        let name = "\(work == .log ? "log" : "kv") \(peerName), \(place), \(safety)"
+        let name = "\(title), \(place), \(safety)"
         let rows: [(String, Quantity)] =
             work == .log
             ? [("append", .rate), ("append p99", .latency)]
             : [("put", .rate), ("put p99", .latency), ("get", .rate), ("get p99", .latency)]
         return ComparedWork(
-            name: name, sides: [peerName, "Strata"], rows: rows.map { ("\(name): \($0.0)", $0.1) }
+            name: name, sides: sides, rows: rows.map { ("\(name): \($0.0)", $0.1) }
         ) { side, folder, seed throws(LoadGenError) in
             side == 0
                 ? try measurePeer(load, program, folder: folder, seed: seed)
@@ -59,9 +85,17 @@ struct ServerPair: Sendable {
         default: servers = try .nats(program, nodes: nodes, folder: folder, seed: seed)
         }
         defer { servers.close() }
-        guard work == .log else { return try load.keyValue(servers.address, isEtcd: peer == .etcd, seed: seed) }
+        return switch work {
+        case .keyValue(.resp): try load.keyValue(servers.address, by: RESPDriver(), seed: seed)
+        case .keyValue(.http): try load.keyValue(servers.address, by: HTTPDriver.etcd, seed: seed)
+        case .keyValue(.grpc): try load.keyValue(servers.address, by: GRPCDriver.etcd, seed: seed)
+        case .log: try append(load, to: servers.address)
+        }
+    }
+
+    private func append(_ load: PeerLoad, to address: SocketAddress) throws(LoadGenError) -> [Double] {
         let record = [UInt8](repeating: UInt8(ascii: "r"), count: PeerLoad.recordBytes)
-        return try load.append(servers.address) { client in
+        return try load.append(address) { client in
             peer == .redis
                 ? .redisAppend(PeerServers.stream, record: record)
                 : .nats(PeerServers.stream, client: client, record)
@@ -76,8 +110,12 @@ struct ServerPair: Sendable {
         defer { cluster.close(keepLogs: false) }
         try cluster.startAll()
         let leader = try cluster.waitForLeader()
-        return work == .log
-            ? try load.produce(cluster.grpcEndpoints)
-            : try load.keyValue(cluster.nodes[leader].resp, isEtcd: false, seed: seed)
+        let node = cluster.nodes[leader]
+        return switch work {
+        case .keyValue(.resp): try load.keyValue(node.resp, by: RESPDriver(), seed: seed)
+        case .keyValue(.http): try load.keyValue(node.http, by: HTTPDriver.strata, seed: seed)
+        case .keyValue(.grpc): try load.keyValue(node.grpc, by: GRPCDriver.strata, seed: seed)
+        case .log: try load.produce(cluster.grpcEndpoints)
+        }
     }
 }

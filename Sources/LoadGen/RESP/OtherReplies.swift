@@ -1,6 +1,6 @@
 // Replies of the peers that speak something else than Redis, cut out of received bytes like those of RESP: HTTP/1.1 as
-// etcd's gateway writes it, and the text protocol of NATS. The first byte tells the protocols apart, so a connection
-// needs no setting for it. Nothing here is meant for servers in general.
+// etcd's gateway and Strata write it, and the text protocol of NATS. The first byte tells the protocols apart, so a
+// connection needs no setting for it. Nothing here is meant for servers in general.
 import Glibc
 
 extension UnsafeRawBufferPointer {

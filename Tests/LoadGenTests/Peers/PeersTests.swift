@@ -66,7 +66,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     /// Keys and values reach etcd as Base64 in JSON, and come back as the bytes that the readers check.
     @Test func etcdGetsTheSameKeysAndValues() throws {
         let codec = KeyValueCodec(seed: 3, valueBytes: 64)
-        var writer = EtcdGateway(KeyValueWriter(codec: codec, keys: 0..<1, clients: 0..<1, seed: 1))
+        var writer = HTTPWorkload(KeyValueWriter(codec: codec, keys: 0..<1, clients: 0..<1, seed: 1), driver: .etcd)
         writer.begin(0)
         let put = request(writer)
         #expect(put.hasPrefix("POST /v3/kv/put HTTP/1.1\r\n"))
@@ -78,13 +78,35 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         #expect(bulk("{\"header\":{\"revision\":\"2\"}}") { writer.complete(0, $0) })
 
         let inner = KeyValueReader(codec: codec, ledger: writer.inner.ledger, clients: 0..<1, seed: 1)
-        var reader = EtcdGateway(inner)
+        var reader = HTTPWorkload(inner, driver: .etcd)
         reader.begin(0)
         #expect(request(reader).hasPrefix("POST /v3/kv/range HTTP/1.1\r\n"))
         #expect(bulk("{\"kvs\":[{\"key\":\"a\",\"value\":\"\(value)\"}],\"count\":\"1\"}") { reader.complete(0, $0) })
         #expect(reader.inner.findings.checked == 1 && reader.inner.findings.examples.isEmpty)
         #expect(bulk("{\"kvs\":[{\"key\":\"a\",\"value\":\"AAAA\"}],\"count\":\"1\"}") { reader.complete(0, $0) })
         #expect(reader.inner.findings.corrupt == 1)
+    }
+
+    @Test func strataGetsTheSameKeysAndValuesByHTTP() {
+        let codec = KeyValueCodec(seed: 3, valueBytes: 64)
+        let key = Data(codec.keyText(0).utf8).base64EncodedString()
+        var bytes = [UInt8](repeating: 0, count: codec.valueBytes)
+        bytes.withUnsafeMutableBytes { codec.writeValue(key: 0, version: 1, into: $0) }
+        let value = Data(bytes).base64EncodedString()
+        var writer = HTTPWorkload(KeyValueWriter(codec: codec, keys: 0..<1, clients: 0..<1, seed: 1), driver: .strata)
+        writer.begin(0)
+        #expect(request(writer).hasPrefix("POST /set "))
+        #expect(request(writer).hasSuffix("{\"keyBase64\":\"\(key)\",\"valueBase64\":\"\(value)\"}"))
+        #expect(bulk("{\"success\":true,\"index\":1}") { writer.complete(0, $0) })
+
+        let inner = KeyValueReader(codec: codec, ledger: writer.inner.ledger, clients: 0..<1, seed: 1)
+        var reader = HTTPWorkload(inner, driver: .strata)
+        reader.begin(0)
+        #expect(request(reader).hasPrefix("POST /get ") && request(reader).hasSuffix("{\"keyBase64\":\"\(key)\"}"))
+        #expect(bulk("{\"key\":\"a\",\"valueBase64\":\"\(value)\",\"found\":true}") { reader.complete(0, $0) })
+        #expect(reader.inner.findings.checked == 1 && reader.inner.findings.examples.isEmpty)
+        let isAccepted = bulk("{\"key\":\"a\",\"found\":false}") { reader.complete(0, $0) }
+        #expect(!isAccepted)
     }
 
     /// Once for each connection.
@@ -112,7 +134,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     @Test func figuresOfAKeyValueServer() throws {
         let server = try FakeRESPServer()
         defer { server.stop() }
-        let figures = try load.keyValue(server.address, isEtcd: false, seed: 5)
+        let figures = try load.keyValue(server.address, by: RESPDriver(), seed: 5)
         #expect(figures.count == 4 && figures.allSatisfy { $0 > 0 })
     }
 
@@ -120,7 +142,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     @Test func lostWritesAndErrorsFail() throws {
         let liar = try FakeRESPServer { command, _ in command[0] == "SET" ? .lose : .honest }
         defer { liar.stop() }
-        #expect(throws: LoadGenError.self) { try load.keyValue(liar.address, isEtcd: false, seed: 5) }
+        #expect(throws: LoadGenError.self) { try load.keyValue(liar.address, by: RESPDriver(), seed: 5) }
         let refuser = try FakeRESPServer { _, _ in .text("-ERR full\r\n") }
         defer { refuser.stop() }
         #expect(throws: LoadGenError.failed("ERR full")) {
