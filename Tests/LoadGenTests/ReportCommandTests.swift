@@ -74,6 +74,30 @@ import Testing
         #expect(throws: LoadGenError.self) { try report("a", "b", "a") }
     }
 
+    @Test func theFigureOfStoredPeersHasTheChosenRows() throws {
+        let results = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString).path
+        defer { try? FileManager.default.removeItem(atPath: results) }
+        var result = ComparisonReport(
+            id: "x", kind: .peers, started: "2026-11-21T10:15:02.118Z", environment: Self.environment, blocks: 8,
+            seed: 1, quick: false)
+        result.rows = ["kv: put", "kv: put p99", "log: append", "log: append p99"].map { name in
+            ComparisonRow(
+                row: name, quantity: .rate, baselineSide: "Redis", otherSide: "Strata", baseline: 1, other: 2, ratio: 2,
+                low: 1.5, high: 2.5, pValue: 0.01, verdict: .better, samples: ComparisonRow.Samples())
+        }
+        let chosen = try ComparisonFigure.choose("log; kv: put;append", among: result.rows)
+        #expect(chosen.map(\.row) == ["log: append", "log: append p99", "kv: put"])
+
+        let folder = try result.write(results: results)
+        try ReportCommand.parse([folder, "--svg", "--rows", "kv: put"]).write()
+        let figure = try String(contentsOfFile: folder + "/ratios.svg", encoding: .utf8)
+        #expect(figure.contains("kv: put") && !figure.contains("put p99") && !figure.contains("log: append"))
+        #expect(try String(contentsOfFile: folder + "/peers.html", encoding: .utf8).contains("log: append"))
+        for words in [["--svg", "--rows", "kv;scan"], ["--svg", "--rows", ";"], ["--rows", "kv"]] {
+            #expect(throws: LoadGenError.self) { try ReportCommand.parse([folder] + words).write() }
+        }
+    }
+
     @Test func storedComparisonsComeBack() throws {
         let result = ComparisonReport(
             id: "x", kind: .aa, started: "2026-11-21T10:15:02.118Z", environment: Self.environment, blocks: 8,

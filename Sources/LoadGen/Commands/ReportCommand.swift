@@ -20,6 +20,9 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Save each figure of the runs or the comparison as an SVG file of its own, too.")
     var svg = false
 
+    @Option(help: "Rows of a comparison's figure: whole names or parts of names, separated by semicolons.")
+    var rows: String?
+
     @Option(help: "Folder for results.")
     var results = "Results"
 
@@ -32,9 +35,11 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     func write() throws(LoadGenError) {
         guard runs.count <= 2 else { throw .usage("two runs can stand side by side, not \(runs.count)") }
         guard !runs.isEmpty || !svg else { throw .usage("--svg needs a run: LoadGen report RUN --svg") }
+        guard rows == nil || svg else { throw .usage("--rows chooses the rows of a figure; add --svg") }
         do {
             if runs.isEmpty { return say(try all()) }
             if runs.count == 1, let comparison = try comparison(runs[0]) { return say(comparison) }
+            guard rows == nil else { throw LoadGenError.usage("--rows needs one stored result of compare or peers") }
             var paths: [String] = []
             var reports: [RunReport] = []
             for run in runs {
@@ -91,12 +96,14 @@ struct ReportCommand: ParsableCommand, DirectCommand {
             guard let data = FileManager.default.contents(atPath: file),
                 let report = ComparisonReport.decoded(data)
             else { continue }
+            var drawn = report
+            if let rows { drawn.rows = try ComparisonFigure.choose(rows, among: report.rows) }
             let url = URL(fileURLWithPath: file)
             let name = url.lastPathComponent == "peers.json" ? "peers.html" : "index.html"
             let folder = url.deletingLastPathComponent().path + "/"
             try RunFiles.replace(folder + name, with: ComparisonPage.render(report))
             guard svg else { return [folder + name] }
-            try RunFiles.replace(folder + "ratios.svg", with: ComparisonFigure.drawing(report).file)
+            try RunFiles.replace(folder + "ratios.svg", with: ComparisonFigure.drawing(drawn).file)
             return [folder + name, folder + "ratios.svg"]
         }
         return nil

@@ -67,6 +67,24 @@ enum ComparisonFigure {
     private static let nameWidth = 430.0
     private static let ratioWidth = 60.0
 
+    /// The rows that `list` names, in its order.
+    /// - Parameter list: names separated by semicolons. A whole name chooses only that row, so `put` can be drawn
+    ///   without `put p99`. Any other text chooses all rows whose name contains it.
+    static func choose(_ list: String, among rows: [ComparisonRow]) throws(LoadGenError) -> [ComparisonRow] {
+        let names = list.split(separator: ";").map { $0.trimmingCharacters(in: .whitespacesAndNewlines) }
+        var chosen: [ComparisonRow] = []
+        for name in names where !name.isEmpty {
+            let exact = rows.filter { $0.row == name }
+            let found = exact.isEmpty ? rows.filter { $0.row.contains(name) } : exact
+            guard !found.isEmpty else {
+                throw .usage("no row has '\(name)' in its name; there are:" + rows.map { "\n  \($0.row)" }.joined())
+            }
+            for row in found where !chosen.contains(row) { chosen.append(row) }
+        }
+        guard !chosen.isEmpty else { throw .usage("--rows names no row") }
+        return chosen
+    }
+
     static func drawing(_ result: ComparisonReport) -> Drawing {
         let axis = RatioAxis(result.rows)
         let width = nameWidth + RatioAxis.width + ratioWidth
