@@ -229,7 +229,7 @@ let package = Package(
             name: "HotPaths",
             dependencies: [
                 "Base", "Raft", "RaftTrio", "Records", "SegmentedLog", "SimulatedIO", "Storage", "FileIO", "Memory",
-                "Telemetry", "Cluster", "KeyValue", "StrataNode",
+                "Telemetry", "Cluster", "KeyValue", "Broker", "GroupService", "StrataNode",
             ],
             path: "Benchmarks/HotPaths", exclude: ["counts.tsv"], swiftSettings: settings),
         .testTarget(

@@ -14,7 +14,7 @@ struct HotPath: Sendable {
 
 @main
 enum Main {
-    static let paths = storagePaths + logPaths + recordPaths + raftPaths + smallPaths + nodePaths
+    static let paths = storagePaths + logPaths + recordPaths + raftPaths + smallPaths + nodePaths + brokerPaths
 
     /// `HotPaths` lists the paths with their counts; `HotPaths NAME COUNT` runs one.
     static func main() throws {
