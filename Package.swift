@@ -2,7 +2,7 @@
 // Strata's package: one target per folder of Docs/Architecture.md, so that the compiler holds every module boundary.
 import PackageDescription
 
-let settings: [SwiftSetting] = [
+let language: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
@@ -10,18 +10,17 @@ let settings: [SwiftSetting] = [
     .enableExperimentalFeature("Lifetimes"),
 ]
 
-/// Scripts/test sets OPTIMIZED_ENGINE: simulations then take a fraction of the time, and assertions stay.
-/// Not always, because a package with unsafe flags can't be a dependency.
-let engineSettings =
-    Context.environment["OPTIMIZED_ENGINE"] == nil
-    ? settings : settings + [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
+/// Scripts/test sets CHECKED_BUILD. Our own modules are then built for tests, with all assertions, in the release
+/// configuration too: tests and release programs share one build of the dependencies. Not always, because a package
+/// with unsafe flags can't be a dependency.
+func checked(optimization: String) -> [SwiftSetting] {
+    guard Context.environment["CHECKED_BUILD"] != nil else { return [] }
+    return [.define("DEBUG"), .unsafeFlags([optimization, "-assert-config", "Debug", "-enable-testing"])]
+}
 
-/// Scripts/test builds without an index of the sources, which would take two fifths of the time. SwiftPM needs that of
-/// the tests all the same, to look for XCTest's cases: TEST_INDEX says where.
-let testIndex: [SwiftSetting] =
-    Context.environment["TEST_INDEX"].map {
-        [.unsafeFlags(["-index-store-path", $0, "-index-ignore-system-modules"])]
-    } ?? []
+let settings = language + checked(optimization: "-Onone")
+/// With an optimised engine, simulations take a fraction of the time.
+let engineSettings = language + checked(optimization: "-O")
 
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: dependencies, path: "Sources/\(folder)\(name)", swiftSettings: engineSettings)
@@ -38,7 +37,7 @@ func engine(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target 
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = settings
 ) -> Target {
-    .testTarget(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: settings + testIndex)
+    .testTarget(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: settings)
 }
 
 let grpc: [Target.Dependency] = [
@@ -217,7 +216,7 @@ let package = Package(
                 "Base", "Storage", "SegmentedLog", "SimulatedIO", "PosixIO", "UringIO", "FileIO", "Memory", "CEngine",
                 "TestSupport", "KilledWriter",
             ],
-            path: "Tests/StorageTests", exclude: ["KilledWriter"], swiftSettings: settings + testIndex),
+            path: "Tests/StorageTests", exclude: ["KilledWriter"], swiftSettings: settings),
         .target(
             name: "RaftSimulation", dependencies: ["Raft"], path: "Tests/Simulation/RaftSimulation",
             swiftSettings: engineSettings),
@@ -234,7 +233,7 @@ let package = Package(
             path: "Benchmarks/HotPaths", exclude: ["counts.tsv"], swiftSettings: settings),
         .testTarget(
             name: "RaftTests", dependencies: ["Raft", "RaftSimulation"], path: "Tests/RaftTests",
-            exclude: ["Scenarios"], swiftSettings: settings + testIndex),
+            exclude: ["Scenarios"], swiftSettings: settings),
         tests("KeyValueTests", ["KeyValue", "Cluster", "Raft", "SegmentedLog", "Storage", "SimulatedIO", "FileIO"]),
         tests(
             "BrokerTests", ["Base", "Broker", "Cluster", "Raft", "Records", "SegmentedLog", "SimulatedIO", "FileIO"]),
@@ -268,7 +267,7 @@ let package = Package(
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records"] + grpc + nio),
         .testTarget(
             name: "LabKitTests", dependencies: ["Base", "LabKit", "Telemetry", histogram], path: "Tests/LabKitTests",
-            exclude: ["Fixtures"], swiftSettings: settings + testIndex),
+            exclude: ["Fixtures"], swiftSettings: settings),
         tests(
             "LoadGenTests",
             ["Base", "LoadGen", "LabKit", "Records", "StrataClient", "Storage", "Memory", "IOBackend", arguments]
