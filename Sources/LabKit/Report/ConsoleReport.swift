@@ -66,27 +66,10 @@ public enum ConsoleReport {
     }
 
     private static func scenarios(_ report: RunReport) -> String {
-        var table = TextTable(
-            ["scenario", "loop", "clock", "ops/s", "MB/s", "p50", "p99", "p99.9", "max", "ok", "err", "unknown"],
-            rightAligned: [3, 4, 5, 6, 7, 8, 9, 10, 11])
+        var table = TextTable(ScenarioTable.columns, rightAligned: ScenarioTable.numbers)
         var titles: [String] = []
         for result in report.scenarios {
-            let clock = result.response != nil ? "response" : result.service != nil ? "service" : "–"
-            let latency = result.response ?? result.service
-            let loop: String
-            switch result.loop {
-            case .closed: loop = "closed c=\(result.clients)"
-            case .open: loop = "open \(NumberText.rate(result.offeredPerSecond ?? 0))/s"
-            case .inProcess: loop = "in process"
-            }
-            table.add([
-                result.scenario, loop, clock, NumberText.rate(result.operationsPerSecond),
-                NumberText.fixed(result.payloadBytesPerSecond / 1e6, 1),
-                NumberText.milliseconds(latency?.value(at: 0.5)), NumberText.milliseconds(latency?.value(at: 0.99)),
-                NumberText.milliseconds(latency?.value(at: 0.999)), NumberText.milliseconds(latency?.maximum),
-                NumberText.grouped(result.counts.ok), NumberText.grouped(result.counts.error),
-                NumberText.grouped(result.counts.unknown),
-            ])
+            table.add(ScenarioTable.cells(result))
             titles.append("  \(result.scenario): \(result.title)\n")
         }
         return text(of: table) + titles.joined()
@@ -208,6 +191,7 @@ public enum ConsoleReport {
         var text =
             "latencies in ms; \"service\" is timed from the send in a closed loop and says nothing about waiting "
         text += "under load\n"
+        if report.scenarios.contains(where: { $0.cost != nil }) { text += OperationCost.explanation + "\n" }
         if report.identity.topology.hasPrefix("colocated") {
             text +=
                 "client and servers share this machine's \(report.environment.vcpus) vCPU; one run, so no confidence "

@@ -26,6 +26,17 @@ public enum NumberText {
         return fixed(value, value < 1 ? 3 : value < 10 ? 2 : value < 100 ? 1 : 0)
     }
 
+    /// A whole number from ten on, and two significant digits below: `1 204`, `3.1`, `0.00078`, `0`.
+    static func significant(_ value: Double?) -> String {
+        guard let value, value >= 0, value < 1e15 else { return "–" }
+        if value == 0 { return "0" }
+        if value >= 1 { return rate(value) }
+        guard let zeros = [0.1, 0.01, 0.001, 0.0001, 0.00001].firstIndex(where: { value >= $0 }) else {
+            return "<0.00001"
+        }
+        return fixed(value, zeros + 2)
+    }
+
     /// With exactly `digits` digits after the point.
     public static func fixed(_ value: Double, _ digits: Int) -> String {
         guard value.isFinite, abs(value) < 1e15 else { return "–" }

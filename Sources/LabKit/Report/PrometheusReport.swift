@@ -14,6 +14,7 @@ public enum PrometheusReport {
         throughput(report, identity, &text)
         operations(report, identity, &text)
         latencies(report, identity, &text)
+        costs(report, identity, &text)
         if let failover = report.failover {
             self.failover(failover, identity, &text)
         }
@@ -128,6 +129,18 @@ public enum PrometheusReport {
                 text.sample(quantiles + "_count", row.labels, Double(row.latency.count))
             }
         }
+    }
+
+    private static func costs(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
+        func gauge(_ name: String, _ help: String, _ value: (OperationCost) -> Double?) {
+            let rows = report.scenarios.compactMap { result in result.cost.flatMap(value).map { (result, $0) } }
+            guard !rows.isEmpty else { return }
+            text.family(name, .gauge, help)
+            for (result, cost) in rows { text.sample(name, labels(result, identity), cost) }
+        }
+        gauge("loadgen_operation_cpu_seconds", "Processor time of all servers per operation.", \.cpuSeconds)
+        gauge("loadgen_operation_device_bytes", "Bytes that all servers wrote to storage per operation.", \.deviceBytes)
+        gauge("loadgen_operation_syncs", "Durable log writes of all servers per operation.", \.syncs)
     }
 
     private static func failover(_ result: FailoverResult, _ identity: Labels, _ text: inout PrometheusText) {

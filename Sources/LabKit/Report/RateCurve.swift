@@ -20,6 +20,8 @@ public struct RatePoint: Codable, Hashable, Sendable {
     public var latenessP99Seconds: Double
     /// Why the rate can't be sustained; empty when it can.
     public var misses: [String] = []
+    /// What an operation cost the servers at this rate; nil when unknown.
+    public var cost: OperationCost?
 
     /// Whether the rate was kept, within the objective and without a growing queue.
     public var isSustained: Bool { misses.isEmpty }

@@ -82,7 +82,10 @@ public enum RunMerge {
                     "\(result.scenario) was not the same everywhere: '\(result.title)' and '\(other.title)' "
                         + "(\(result.loop.rawValue) and \(other.loop.rawValue) loop)")
             }
-            merged.scenarios.append(try row(rows))
+            var together = try row(rows)
+            // Generators that did not meet read the servers' counters over different spans.
+            together.cost = first.meeting == nil ? nil : OperationCost.merged(rows.map(\.cost))
+            merged.scenarios.append(together)
         }
         merged.checks += checks(parts) + [together(parts)] + (clocks(parts).map { [$0] } ?? [])
         merged.verification = verification(parts.compactMap(\.verification))

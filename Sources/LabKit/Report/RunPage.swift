@@ -84,14 +84,17 @@ public enum RunPage {
             let loop =
                 result.offeredPerSecond.map { "open \(NumberText.rate($0))/s" }
                 ?? (result.loop == .closed ? "closed, \(result.clients) clients" : "in process")
-            let clock = result.response != nil ? "response" : result.service != nil ? "service" : "–"
+            let clock = result.clock ?? "–"
             let failed = result.counts.error &+ result.counts.unknown
+            let tail = [NumberText.grouped(failed)] + OperationCost.cells(result.cost)
             return [
                 "<span title=\"\(Page.escaped(result.title))\">\(Page.escaped(result.scenario))</span>", loop, clock,
                 NumberText.rate(result.operationsPerSecond), NumberText.fixed(result.payloadBytesPerSecond / 1e6, 1),
-            ] + quantiles + [NumberText.grouped(failed)]
+            ] + quantiles + tail
         }
-        return Page.table(columns, rows)
+        let table = Page.table(columns + OperationCost.columns.map { Page.Column($0, isExtra: true) }, rows)
+        guard report.scenarios.contains(where: { $0.cost != nil }) else { return table }
+        return table + "<p class=\"more\">The \(OperationCost.explanation).</p>\n"
     }
 
     private static func faults(_ report: RunReport) -> String {

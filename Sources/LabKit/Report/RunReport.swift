@@ -218,6 +218,8 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     public var response: LatencySummary?
     /// From the send. For batches: of the batch.
     public var service: LatencySummary?
+    /// What an operation cost the servers; nil when unknown, and in runs of older versions.
+    public var cost: OperationCost?
 
     public init(
         scenario: String, operation: String, title: String, loop: Loop, clients: Int, windowSeconds: Double,

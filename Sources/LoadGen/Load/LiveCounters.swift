@@ -1,5 +1,6 @@
 // What a running scenario shows to the progress display and to the recorder of the run's course: a few numbers, stored
-// by the load threads and read by anybody. Never the source of a result.
+// by the load threads and read by anybody. Rates and latencies of results never come from here; costs are divided by
+// the count of successes, which includes the warm-up.
 import Base
 import LabKit
 import Synchronization

@@ -209,7 +209,13 @@ extension Suite {
         progress.begin(
             "groups", "\(plan.members) members, \(plan.members) partitions",
             seconds: plan.warmupSeconds + plan.windowSeconds + 3, live: live)
+        costs.begin(live)
         let (results, firstError) = try Blocking.run { try await GroupScenario.run(plan, live: live) }
-        for result in results { add(result, firstError) }
+        // Only commits were counted, and their row is the last one.
+        for result in results.dropLast() {
+            report.scenarios.append(result)
+            checkOutcomes(result, firstError)
+        }
+        if let commits = results.last { add(commits, firstError) }
     }
 }

@@ -56,6 +56,7 @@ enum ReadScenario {
             live.add(ok: recordsPerLook)
             if MonotonicClock.now() >= end || Interruption.isRequested { break }
         }
+        live.add(ok: count % recordsPerLook)
         guard bytes == Int(count) * plan.recordBytes else {
             throw LoadGenError.failed("\(count) records of \(plan.topic) had \(bytes) bytes of values")
         }

@@ -13,6 +13,7 @@ extension ScenarioResult {
             payloadBytesPerSecond: point.achievedPerSecond * Double(operationBytes))
         offeredPerSecond = point.offeredPerSecond
         response = point.response
+        cost = point.cost
     }
 }
 

@@ -16,6 +16,7 @@ extension Suite {
         progress.begin(
             plan.isSearch ? "search" : "sweep", "\(plan.workload.rawValue) under \(plan.objective), Poisson arrivals",
             seconds: 12 * (plan.warmupSeconds + plan.windowSeconds), live: live, loop: .open)
+        costs.begin(live)
         switch plan.workload {
         case .keyValueWrite:
             // Followers would only forward.
@@ -93,7 +94,8 @@ extension Suite {
         _ rate: Double, _ seconds: Double, _ plan: RatePlan, _ offer: Offer
     ) throws(LoadGenError) -> RatePoint {
         try target.cluster?.checkAlive()
-        let point = try offer(rate, seconds).point(plan.objective)
+        var point = try offer(rate, seconds).point(plan.objective)
+        point.cost = costs.lap()
         report.curve?.points.append(point)
         let p99 = point.response.value(at: 0.99) ?? point.response.maximum
         progress.say(

@@ -11,6 +11,9 @@ enum ProcessFacts {
         return written - min(written, cancelled)
     }
 
+    /// Bytes that another process caused to be sent to storage. Removed files are not subtracted, so it only grows.
+    static func deviceBytes(of pid: pid_t) -> UInt64? { field("write_bytes", in: "/proc/\(pid)/io") }
+
     /// The highest resident size since the last `resetPeak`.
     static var peakResidentBytes: UInt64? {
         field("VmHWM", in: "/proc/self/status").map { $0 * 1024 }

@@ -25,8 +25,10 @@ extension Suite {
         try ingestUnreplicated()
     }
 
-    /// A finished row, and whether its outcomes allow a valid run.
+    /// Adds a finished row with its cost, and checks whether its outcomes allow a valid run.
     func add(_ result: ScenarioResult, _ firstError: String?) {
+        var result = result
+        result.cost = costs.lap()
         report.scenarios.append(result)
         checkOutcomes(result, firstError)
     }
@@ -47,6 +49,7 @@ extension Suite {
     private func begin(_ row: String, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
         let live = LiveCounters()
         progress.begin(row, note, seconds: plan.rowWarmupSeconds + plan.rowSeconds, live: live, loop: loop)
+        costs.begin(live)
         return live
     }
 
@@ -107,8 +110,7 @@ extension Suite {
         plan.batchesInFlight = max(inFlight / Int(partitions), 1)
         let request = plan
         let outcome = try Blocking.run { try await IngestScenario.run(request, live: live) }
-        report.scenarios.append(outcome.result)
-        checkOutcomes(outcome.result, outcome.firstError)
+        add(outcome.result, outcome.firstError)
     }
 
     private func ingestUnreplicated() throws(LoadGenError) {
@@ -118,7 +120,6 @@ extension Suite {
         plan.settings = ["flush": "os"]
         let request = plan
         let outcome = try Blocking.run { try await IngestScenario.run(request, live: live) }
-        report.scenarios.append(outcome.result)
-        checkOutcomes(outcome.result, outcome.firstError)
+        add(outcome.result, outcome.firstError)
     }
 }

@@ -45,7 +45,9 @@ extension Suite {
             }
         }
         var scenario = failoverScenario(members)
-        conclude(try scenario.run(progress: progress))
+        var outcome = try scenario.run(progress: progress)
+        outcome.result.cost = costs.lap()
+        conclude(outcome)
     }
 
     private var failoverPlan: FailoverPlan {
@@ -57,6 +59,8 @@ extension Suite {
         progress.begin(
             "failover", "\(plan.fault.rawValue) of \(plan.fault.victim) ×\(plan.trials) under 1 000 writes/s",
             seconds: Double(plan.trials) * (plan.settleSeconds + 2), live: live, loop: .open)
+        // In an embedded cluster nodes restart and the checkers add load, so the cost of a write stays unknown.
+        if target.running != nil { costs.begin(live) }
         return FailoverScenario(failoverPlan, cluster: cluster, codec: codec, live: live)
     }
 

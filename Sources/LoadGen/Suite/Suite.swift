@@ -18,6 +18,7 @@ final class Suite {
     private var noise = NoiseLog()
     let progress: Progress
     let target: Target
+    var costs: CostMeter
     let codec: KeyValueCodec
     var ledgers: [KeyValueLedger] = []
     var ingest: (plan: IngestPlan, ledgers: [IngestLedger])?
@@ -42,6 +43,7 @@ final class Suite {
         self.partial = partial
         self.plan = plan
         self.target = target
+        costs = CostMeter(read: target.counters)
         self.report = report
         self.started = started
         startedAt = MonotonicClock.now()
@@ -217,10 +219,10 @@ final class Suite {
             "ingest", "100 B records, batches of 1000, acks=quorum",
             seconds: plan.warmupSeconds + plan.windowSeconds,
             live: live)
+        costs.begin(live)
         let outcome = try Blocking.run { try await IngestScenario.run(plan, live: live) }
-        report.scenarios.append(outcome.result)
         ingest = (plan, outcome.ledgers)
-        checkOutcomes(outcome.result, outcome.firstError)
+        add(outcome.result, outcome.firstError)
     }
 
     private func keyValuePlan(
@@ -246,10 +248,10 @@ final class Suite {
         progress.begin(
             "kv_write", "\(plan.clients) clients, closed loop", seconds: plan.warmupSeconds + plan.writeSeconds,
             live: live)
+        costs.begin(live)
         let written = try KeyValueScenario.write(try leaderPlan(plan.writeSeconds), codec: codec, live: live)
-        report.scenarios.append(written.result)
         ledgers += written.ledgers
-        checkOutcomes(written.result, written.firstError)
+        add(written.result, written.firstError)
         guard let floor = report.floor, let p50 = written.result.service?.value(at: 0.5) else { return }
         report.checks.append(
             Check(
@@ -271,9 +273,9 @@ final class Suite {
         progress.begin(
             scenario, "\(plan.clients) clients, linearizable", seconds: reads.warmupSeconds + reads.windowSeconds,
             live: live)
+        costs.begin(live)
         let read = try KeyValueScenario.read(reads, scenario: scenario, codec: codec, ledgers: ledgers, live: live)
-        report.scenarios.append(read.result)
-        checkOutcomes(read.result, read.firstError)
+        add(read.result, read.firstError)
         checkValues(scenario, read.findings)
     }
 

@@ -40,6 +40,7 @@ extension Suite {
         let live = LiveCounters()
         progress.begin(
             workload.workload.row, note, seconds: plan.warmupSeconds + plan.writeSeconds, live: live, loop: loop)
+        costs.begin(live)
         return live
     }
 

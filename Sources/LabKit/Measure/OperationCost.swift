@@ -1,0 +1,79 @@
+// What one operation costs the servers. Counters of all nodes are read before and after a load, and their growth is
+// divided by the operations that succeeded between the two readings. A cost that one node does not report is unknown.
+
+/// The counters of one server at one moment. A counter that can't be read is nil.
+public struct ServerCounters: Hashable, Sendable {
+    /// When the process started, since 1970. Another value means that the counters began again at zero.
+    public var startSeconds: Double?
+    /// User and system time.
+    public var cpuSeconds: Double?
+    /// Bytes that the process caused to be written to storage (proc(5), `write_bytes`).
+    public var deviceBytes: Double?
+    /// Durable writes of the replicated logs.
+    public var syncs: Double?
+
+    /// Makes a reading from the counters that are known.
+    public init(startSeconds: Double?, cpuSeconds: Double?, deviceBytes: Double?, syncs: Double?) {
+        self.startSeconds = startSeconds
+        self.cpuSeconds = cpuSeconds
+        self.deviceBytes = deviceBytes
+        self.syncs = syncs
+    }
+}
+
+/// The cost of one operation, summed over all servers. An unknown cost is nil.
+public struct OperationCost: Codable, Hashable, Sendable {
+    /// The divisor: operations that succeeded between the two readings, warm-up included.
+    public var operations: UInt64
+    /// Processor time per operation.
+    public var cpuSeconds: Double?
+    /// Bytes written to storage per operation.
+    public var deviceBytes: Double?
+    /// Durable log writes per operation.
+    public var syncs: Double?
+}
+
+extension OperationCost {
+    /// Divides the growth between two readings of the same servers, in the same order, by `operations`.
+    ///
+    /// Fails when no operation succeeded or a server restarted in between.
+    public init?(from before: [ServerCounters], to after: [ServerCounters], operations: UInt64) {
+        guard operations > 0, !before.isEmpty, before.map(\.startSeconds) == after.map(\.startSeconds) else {
+            return nil
+        }
+        func each(_ counter: (ServerCounters) -> Double?) -> Double? {
+            var total = 0.0
+            for (earlier, later) in zip(before, after) {
+                guard let first = counter(earlier), let last = counter(later), last >= first else { return nil }
+                total += last - first
+            }
+            return total.isFinite ? total / Double(operations) : nil
+        }
+        self.init(
+            operations: operations, cpuSeconds: each(\.cpuSeconds), deviceBytes: each(\.deviceBytes),
+            syncs: each(\.syncs))
+    }
+
+    /// Combines generators that began together. Each saw the servers work for all of them, so the largest total counts
+    /// once and the operations are added.
+    static func merged(_ parts: [OperationCost?]) -> OperationCost? {
+        let known = parts.compactMap(\.self)
+        let operations = known.reduce(UInt64(0)) { $0 &+ $1.operations }
+        guard known.count == parts.count, operations > 0 else { return nil }
+        func each(_ cost: (OperationCost) -> Double?) -> Double? {
+            let totals = known.compactMap { part in cost(part).map { $0 * Double(part.operations) } }
+            return totals.count == known.count ? totals.max().map { $0 / Double(operations) } : nil
+        }
+        return OperationCost(
+            operations: operations, cpuSeconds: each(\.cpuSeconds), deviceBytes: each(\.deviceBytes),
+            syncs: each(\.syncs))
+    }
+
+    static let columns = ["cpu µs/op", "disk B/op", "syncs/op"]
+    static let explanation = "costs are those of all servers together, warm-up included; syncs are those of the logs"
+
+    /// One text for each of ``columns``.
+    static func cells(_ cost: OperationCost?) -> [String] {
+        [cost?.cpuSeconds.map { $0 * 1e6 }, cost?.deviceBytes, cost?.syncs].map(NumberText.significant)
+    }
+}
