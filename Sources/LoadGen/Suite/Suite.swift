@@ -204,8 +204,12 @@ final class Suite {
 
     private func skipList() throws(LoadGenError) {
         let live = LiveCounters()
-        progress.begin("skiplist", "1 M entries, in process", seconds: 1, live: live)
-        report.scenarios += try SkipListScenario.run(live: live)
+        let isShort = plan.kind == .quick || RunEnvironment.isDebugBuild
+        progress.begin("skiplist", "in key order and at random, in process", seconds: isShort ? 1 : 4, live: live)
+        // Added together: the noise of the machine is judged per addition, and one list may take only milliseconds.
+        var results: [ScenarioResult] = []
+        for list in SkipListScenario.all(isShort: isShort) { results += try list.run(seed: plan.seed, live: live) }
+        report.scenarios += results
     }
 
     func ingestRecords() throws(LoadGenError) {
