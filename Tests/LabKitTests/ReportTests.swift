@@ -63,7 +63,10 @@ import Testing
         }
         let names = try FileManager.default.contentsOfDirectory(
             atPath: RunFiles.folder(of: report, results: folder.path))
-        #expect(names.sorted() == ["SHA256SUMS", "bench.txt", "report.html", "run.json", "run.prom"])
+        #expect(
+            names.sorted() == [
+                "SHA256SUMS", "bench.txt", "junit.xml", "report.html", "report.md", "run.csv", "run.json", "run.prom",
+            ])
         #expect(throws: LabError.self) { try RunFiles.write(report, results: "/proc/nothing") }
     }
 

@@ -9,7 +9,17 @@ public enum ConsoleReport {
 
     public static func render(_ report: RunReport, files: [String]) -> String {
         var text = "\n" + verdict(report) + "\n" + surroundings(report) + "\n\n"
-        text += scenarios(report)
+        text += scenarios(report) + details(report)
+        text += "\n" + caveats(report)
+        if !files.isEmpty {
+            text += "files  " + files.joined(separator: "\n       ") + "\n"
+        }
+        return text
+    }
+
+    /// The curve, the faults and the check of the data, as far as the run has them.
+    static func details(_ report: RunReport) -> String {
+        var text = ""
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
         if let failover = report.failover {
             text += "\n" + self.failover(failover)
@@ -19,10 +29,6 @@ public enum ConsoleReport {
         }
         if let verification = report.verification {
             text += "\n" + self.verification(verification)
-        }
-        text += "\n" + caveats(report)
-        if !files.isEmpty {
-            text += "files  " + files.joined(separator: "\n       ") + "\n"
         }
         return text
     }
@@ -47,7 +53,7 @@ public enum ConsoleReport {
         return text
     }
 
-    private static func surroundings(_ report: RunReport) -> String {
+    static func surroundings(_ report: RunReport) -> String {
         let machine = report.environment
         let memory = NumberText.fixed(Double(machine.memoryBytes) / 1_073_741_824, 0)
         let identity = report.identity
@@ -187,7 +193,7 @@ public enum ConsoleReport {
         return text
     }
 
-    private static func caveats(_ report: RunReport) -> String {
+    static func caveats(_ report: RunReport) -> String {
         var text =
             "latencies in ms; \"service\" is timed from the send in a closed loop and says nothing about waiting "
         text += "under load\n"

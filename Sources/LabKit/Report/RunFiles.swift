@@ -45,6 +45,8 @@ public enum RunFiles {
             ("report.html", RunPage.render(report)), ("run.json", try JSONReport.encode(report)),
             ("run.prom", metrics), ("run.om", OpenMetricsReport.render(report)),
             ("run.hlog", HistogramLog.render(report)), ("bench.txt", BenchmarkText.render(report)),
+            ("report.md", MarkdownReport.render(report)), ("run.csv", CSVReport.render(report)),
+            ("junit.xml", JUnitReport.render(report)),
         ]
         var paths: [String] = []
         for file in files where !kept.contains(file.name) {

@@ -155,6 +155,9 @@ public struct Check: Codable, Hashable, Sendable {
     /// The name of the check that the user's own thresholds are kept.
     public static let threshold = "threshold"
 
+    /// Whether it failed and is more than a warning. A missed threshold counts, although the run stays valid.
+    var isFailure: Bool { !passed && (voidsRun || isAboutData || check == Check.threshold) }
+
     public init(_ check: String, passed: Bool, detail: String, voidsRun: Bool = true, isAboutData: Bool = false) {
         self.check = check
         self.passed = passed
