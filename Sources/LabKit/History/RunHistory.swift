@@ -63,7 +63,7 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
                 options.append(word)
             }
         }
-        let ignored = ["--seed=", "--name=", "--results="]
+        let ignored = ["--seed=", "--name=", "--results=", "--progress="]
         return options.filter { option in !ignored.contains(where: option.hasPrefix) }.sorted()
     }
 

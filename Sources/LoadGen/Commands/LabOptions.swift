@@ -63,6 +63,9 @@ struct LabOptions: ParsableArguments {
     @Option(help: "A word to find the run by.")
     var name: String?
 
+    @Option(help: "How standard error shows the run under way.")
+    var progress = ProgressStyle.auto
+
     @OptionGroup var live: LiveOptions
 
     @Flag(help: "Write no result files.")
@@ -93,7 +96,7 @@ struct LabOptions: ParsableArguments {
     static let valueNames = LiveOptions.valueNames.union(WorkloadOptions.valueNames).union([
         "endpoints", "nodes", "duration", "clients", "value-size", "trials", "seed", "results",
         "name", "minutes", "network", "io", "allocator", "engine", "transport", "partitions", "fault",
-        "faults", "slo", "threshold", "from", "rates", "batch",
+        "faults", "slo", "threshold", "from", "rates", "batch", "progress",
     ])
     static let flagNames: Set<String> = [
         "no-write", "allow-faults", "json", "quick", "no-failover", "keep-data", "strict", "debug-ok", "help",
@@ -157,6 +160,7 @@ struct LabOptions: ParsableArguments {
         plan.partitions = partitions ?? plan.partitions
         plan.injectsFaults = !noFailover
         plan.keepData = keepData
+        plan.progress = progress
         if endpoints != nil, kind == .failover { plan.fault = .transfer }
         plan.name = name
         plan.switches = switches(diskFaults: faults(kind).disk)

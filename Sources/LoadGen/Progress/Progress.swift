@@ -1,5 +1,6 @@
 // What a person sees while a run goes on: on a terminal one block that is redrawn, elsewhere one line a second.
-// Everything goes to standard error. Shows only what LiveCounters and /proc say; results come from elsewhere.
+// `--progress` chooses another form. Everything goes to standard error. Shows only what LiveCounters and /proc say;
+// results come from elsewhere.
 import Base
 import Glibc
 import LabKit
@@ -29,7 +30,7 @@ final class Progress: Sendable {
     private let header: String
     private let total: Int
     private let started = MonotonicClock.now()
-    private let isTerminal = StandardError.isTerminal
+    private let style: ProgressStyle
     private let state = Mutex(State())
     /// Writes down what is shown, for the run's report.
     let recorder = SeriesRecorder()
@@ -39,11 +40,13 @@ final class Progress: Sendable {
     private static let barWidth = 20
 
     /// Starts the display's thread; it ends with `stop`.
-    init(header: String, scenarios: Int) {
+    init(header: String, scenarios: Int, style: ProgressStyle = .auto) {
         self.header = header
         total = scenarios
-        let interval = isTerminal ? Progress.terminalInterval : Progress.lineInterval
-        StandardError.write(header + "\n")
+        self.style = style.resolved(isTerminal: StandardError.isTerminal)
+        guard style != .silent else { return }
+        let interval = self.style == .tty ? Progress.terminalInterval : Progress.lineInterval
+        say(header)
         // Not joined: it only reads, and ends by itself after `stop`.
         WorkerThread(name: "progress") { [self] in
             while !state.withLock({ $0.isStopped }) {
@@ -65,7 +68,11 @@ final class Progress: Sendable {
             state.scenario = Scenario(
                 number: number, name: name, note: note, seconds: seconds, started: now, live: live, lastOK: 0,
                 lastTime: now)
-            if !isTerminal { StandardError.write("[\(number)/\(total)] \(name): \(note)\n") }
+            if style == .lines { StandardError.write("[\(number)/\(total)] \(name): \(note)\n") }
+            guard style == .json else { return }
+            let event = ProgressEvent(
+                event: .begin, seconds: elapsed, scenario: name, text: note, step: number, steps: total)
+            StandardError.write(event.line)
         }
     }
 
@@ -73,7 +80,8 @@ final class Progress: Sendable {
     func say(_ line: String) {
         state.withLock { state in
             clear(&state)
-            StandardError.write(line + "\n")
+            let event = ProgressEvent(event: .message, seconds: elapsed, text: line)
+            StandardError.write(style == .json ? event.line : line + "\n")
         }
     }
 
@@ -92,6 +100,8 @@ final class Progress: Sendable {
         return recorder.stop()
     }
 
+    private var elapsed: Double { MonotonicClock.seconds(from: started, to: MonotonicClock.now()) }
+
     private func clear(_ state: inout State) {
         guard state.drawnLines > 0 else { return }
         StandardError.write("\u{1B}[\(state.drawnLines)A\u{1B}[J")
@@ -109,8 +119,14 @@ final class Progress: Sendable {
             scenario.lastTime = now
             state.scenario = scenario
             let load = scenario.live == nil ? "" : Progress.load(snapshot, rate)
-            let usage = usage(&state, now)
-            if isTerminal {
+            let processes = self.usage(&state, now)
+            let usage = processes.map(\.text).joined(separator: " · ")
+            if style == .json {
+                var event = ProgressEvent(
+                    event: .sample, seconds: elapsed, scenario: scenario.name, processes: processes)
+                if scenario.live != nil { event.add(snapshot, rate: rate) }
+                StandardError.write(event.line)
+            } else if style == .tty {
                 clear(&state)
                 // A line that wraps would count as two, and the block could not be redrawn in its place.
                 let columns = StandardError.columns
@@ -118,8 +134,7 @@ final class Progress: Sendable {
                 StandardError.write(lines.map { $0.prefix(columns - 1) + "\n" }.joined())
                 state.drawnLines = lines.count
             } else {
-                let elapsed = NumberText.fixed(MonotonicClock.seconds(from: started, to: now), 1)
-                StandardError.write("t=\(elapsed) \(scenario.name) \(load) \(usage)\n")
+                StandardError.write("t=\(NumberText.fixed(elapsed, 1)) \(scenario.name) \(load) \(usage)\n")
             }
         }
     }
@@ -144,16 +159,16 @@ final class Progress: Sendable {
         return text + " max=\(NumberText.milliseconds(Double(snapshot.maximum) / 1e9))ms"
     }
 
-    private func usage(_ state: inout State, _ now: UInt64) -> String {
-        var parts: [String] = []
+    private func usage(_ state: inout State, _ now: UInt64) -> [ProgressEvent.Usage] {
+        var parts: [ProgressEvent.Usage] = []
         for (name, pid) in state.nodes + [("client", getpid())] {
             guard let current = ProcessUsage.of(pid, at: now) else { continue }
             if let before = state.usage[pid] {
-                let share = NumberText.fixed(current.processorShare(since: before) * 100, 0)
-                parts.append("\(name) cpu=\(share)% rss=\(current.residentBytes >> 20)M")
+                let share = current.processorShare(since: before)
+                parts.append(.init(process: name, processors: share, residentBytes: current.residentBytes))
             }
             state.usage[pid] = current
         }
-        return parts.joined(separator: " · ")
+        return parts
     }
 }

@@ -54,7 +54,7 @@ final class Suite {
         progress = Progress(
             header: "LoadGen · \(plan.kind.rawValue) · \(place) · \(machine.build) \(machine.shortCommit)"
                 + "\(machine.dirty ? "-dirty" : "") · seed \(plan.seed)",
-            scenarios: Suite.steps(plan, target))
+            scenarios: Suite.steps(plan, target), style: plan.progress)
     }
 
     /// Of the keys and topics of a run. A repeated seed must not meet its own old keys in a cluster that lives on, nor

@@ -40,6 +40,7 @@ struct SuitePlan: Hashable, Sendable {
     /// Of run.
     var workload: WorkloadPlan?
     var keepData = false
+    var progress = ProgressStyle.auto
     /// Further arguments of each server: the positions of its switches.
     var switches: [String] = []
     var name: String?

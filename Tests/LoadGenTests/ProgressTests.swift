@@ -1,0 +1,25 @@
+// `--progress`: its values, and the lines that programs read.
+import ArgumentParser
+import Testing
+
+@testable import LoadGen
+
+@Suite struct ProgressTests {
+    @Test func theOptionReachesThePlan() throws {
+        #expect(try LabOptions.parse(["--progress", "none"]).plan(.main, command: []).progress == .silent)
+        #expect(throws: (any Error).self) { try LabOptions.parse(["--progress", "loud"]) }
+        #expect(ProgressStyle.auto.resolved(isTerminal: true) == .tty)
+        #expect(ProgressStyle.auto.resolved(isTerminal: false) == .lines)
+        #expect(ProgressStyle.json.resolved(isTerminal: true) == .json)
+    }
+
+    @Test func anEventIsOneLine() {
+        let message = ProgressEvent(event: .message, seconds: 1.5, text: "a\nb")
+        #expect(message.line == #"{"event":"message","seconds":1.5,"text":"a\nb"}"# + "\n")
+        var sample = ProgressEvent(event: .sample, seconds: 2)
+        sample.add(LiveCounters.Snapshot(), rate: 7.5)
+        #expect(sample.line.contains(#""operations_per_second":7.5"#) && !sample.line.contains("p99"))
+        sample.add(LiveCounters.Snapshot(p99: 250_000_000, maximum: 500_000_000), rate: 7.5)
+        #expect(sample.line.contains(#""p99_seconds":0.25"#))
+    }
+}
