@@ -3,7 +3,7 @@
 import Base
 
 /// How long after its time a sleeping thread wakes.
-public struct TimerFloor: Hashable, Sendable {
+public struct TimerFloor: Codable, Hashable, Sendable {
     /// The median.
     public var p50Seconds: Double
     /// One of a hundred is later.

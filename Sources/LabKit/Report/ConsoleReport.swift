@@ -68,6 +68,9 @@ public enum ConsoleReport {
             text += "p50 \(NumberText.milliseconds(floor.p50Seconds)) "
             text += "p99 \(NumberText.milliseconds(floor.p99Seconds)) ms"
         }
+        if let floors = report.machineFloors {
+            text += "\nfloor: " + floors.facts.map { "\($0.name) \($0.text)" }.joined(separator: " · ")
+        }
         return text
     }
 

@@ -11,6 +11,7 @@ public enum PrometheusReport {
         var text = PrometheusText()
         let identity = report.identity.labels
         run(report, identity, &text)
+        if let floors = report.machineFloors { self.floors(floors, identity, &text) }
         throughput(report, identity, &text)
         operations(report, identity, &text)
         latencies(report, identity, &text)
@@ -57,6 +58,22 @@ public enum PrometheusReport {
         text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0")], floor.minimumSeconds)
         text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0.5")], floor.p50Seconds)
         text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0.99")], floor.p99Seconds)
+    }
+
+    private static func floors(_ floors: MachineFloors, _ identity: Labels, _ text: inout PrometheusText) {
+        func summary(_ name: String, _ help: String, _ p50: Double, _ p99: Double) {
+            text.family(name, .summary, help)
+            text.sample(name, identity + [("quantile", "0.5")], p50)
+            text.sample(name, identity + [("quantile", "0.99")], p99)
+        }
+        let timer = floors.timer
+        summary("loadgen_timer_floor_seconds", "How late a sleeping thread wakes.", timer.p50Seconds, timer.p99Seconds)
+        if let trip = floors.loopback {
+            summary("loadgen_loopback_floor_seconds", "A TCP round trip on loopback.", trip.p50Seconds, trip.p99Seconds)
+        }
+        guard let rate = floors.memcpyBytesPerSecond else { return }
+        text.family("loadgen_memcpy_floor_bytes_per_second", .gauge, "How fast one thread copies memory.")
+        text.sample("loadgen_memcpy_floor_bytes_per_second", identity, rate)
     }
 
     private static func labels(_ result: ScenarioResult, _ identity: Labels) -> Labels {

@@ -153,6 +153,7 @@ public enum RunPage {
             let times = [floor.minimumSeconds, floor.p50Seconds, floor.p99Seconds].map(NumberText.milliseconds)
             facts.append(("4 KiB and a sync", "min \(times[0]), p50 \(times[1]), p99 \(times[2]) ms"))
         }
+        for (name, text) in report.machineFloors?.facts ?? [] { facts.append((name, text)) }
         facts += report.identity.labels.map { ($0.name, $0.value) }.filter { $0.0 != "host" }
         var command = report.command
         if !command.contains("--seed") { command += ["--seed", "\(report.seed)"] }

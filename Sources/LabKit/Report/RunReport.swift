@@ -31,6 +31,8 @@ public struct RunReport: Codable, Hashable, Sendable {
     /// The program of servers that LoadGen did not start; nil for those of its own, which are built with it.
     public var servers: ServerBuild?
     public var floor: DiskFloor?
+    /// Timer, loopback and memcpy; nil when LoadGen did not start the servers, and in runs of older versions.
+    public var machineFloors: MachineFloors?
     public var checks: [Check]
     public var scenarios: [ScenarioResult]
     public var failover: FailoverResult?

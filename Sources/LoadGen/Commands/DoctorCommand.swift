@@ -35,7 +35,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         // First, so that the other probes are not taken for somebody's load.
-        let found = noise() + [timer(), try disk(), room(), Self.governor()] + machine()
+        let found = try noise() + floors() + [disk(), room(), Self.governor()] + machine()
         for finding in found {
             StandardOutput.write("\(finding.verdict.rawValue) \(finding.check): \(finding.detail)\n")
             if finding.verdict != .ok, let remedy = finding.remedy { StandardOutput.write("       \(remedy)\n") }
@@ -62,8 +62,14 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    private func timer() -> Finding {
-        let floor = TimerFloor.probe()
+    /// Only the timer has limits; the others are shown.
+    private func floors() -> [Finding] {
+        let floors = MachineFloors.probe(sleeps: 1000)
+        let others = floors.facts.filter { $0.name != "timer" }
+        return [timer(floors.timer)] + others.map { Finding(verdict: .ok, check: $0.name, detail: $0.text) }
+    }
+
+    private func timer(_ floor: TimerFloor) -> Finding {
         let limits = Self.timerSeconds
         return Finding(
             verdict: floor.p99Seconds > limits.voiding

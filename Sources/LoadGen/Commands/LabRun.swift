@@ -87,6 +87,8 @@ enum LabRun {
             // The run's full name holds what the servers say of themselves, so it is not known before they run.
             let data = "\(folder)/.bench-data/\(started.compact)-\(getpid())"
             claim = try DataClaim(data, keepsData: plan.keepData)
+            // Before the ports of the nodes are chosen: they should not stay free for long.
+            report.machineFloors = MachineFloors.probe()
             target = try embedded(plan, folder: data)
             report.floor = try probe(folder: data)
         }
