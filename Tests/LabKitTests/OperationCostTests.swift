@@ -30,6 +30,13 @@ import Testing
         #expect(OperationCost.merged([parts[0], nil]) == nil)
     }
 
+    @Test func durableWritesNeedSyncs() {
+        #expect(OperationCost(operations: 9, syncs: 0).syncCheck(durability: "quorum-fsync")?.passed == false)
+        #expect(OperationCost(operations: 9, syncs: 0.01).syncCheck(durability: "quorum-fsync")?.passed == true)
+        #expect(OperationCost(operations: 9, syncs: 0).syncCheck(durability: "mixed") == nil)
+        #expect(OperationCost(operations: 9).syncCheck(durability: "quorum-fsync") == nil)
+    }
+
     @Test func everyOutputShowsThem() throws {
         var report = ReportFixture.report()
         let old = try JSONReport.encode(report)

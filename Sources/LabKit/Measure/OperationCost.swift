@@ -69,6 +69,16 @@ extension OperationCost {
             syncs: each(\.syncs))
     }
 
+    /// Checks that servers which promise durable writes did sync. Call it for a scenario that writes.
+    /// - Parameter durability: as in ``RunIdentity/durability``.
+    /// - Returns: nil when the servers promise no syncs or don't count them.
+    public func syncCheck(durability: String) -> Check? {
+        guard durability.hasSuffix("fsync"), let syncs else { return nil }
+        return Check(
+            "writes_synced", passed: syncs > 0,
+            detail: "the servers counted \(NumberText.significant(syncs)) syncs for each acknowledged write")
+    }
+
     static let columns = ["cpu µs/op", "disk B/op", "syncs/op"]
     static let explanation = "costs are those of all servers together, warm-up included; syncs are those of the logs"
 

@@ -256,6 +256,9 @@ final class Suite {
         let written = try KeyValueScenario.write(try leaderPlan(plan.writeSeconds), codec: codec, live: live)
         ledgers += written.ledgers
         add(written.result, written.firstError)
+        if let check = report.scenarios.last?.cost?.syncCheck(durability: report.identity.durability) {
+            report.checks.append(check)
+        }
         guard let floor = report.floor, let p50 = written.result.service?.value(at: 0.5) else { return }
         report.checks.append(
             Check(
