@@ -35,19 +35,16 @@ struct GRPCListener: Service {
         let end = await withTaskGroup(of: Result<Void, any Error>?.self) { group in
             group.addTask { await serving.first { _ in true } }
             group.addTask {
+                // A server that is stopped before it listens fails, or never tells its address. So a stop waits for
+                // this. Nil when it can't listen, which `serve()` throws.
+                if (try? await server.listeningAddress) != nil {
+                    logger.info("gRPC is listening", metadata: ["address": "\(address)"])
+                }
                 try? await gracefulShutdown()
                 server.beginGracefulShutdown()
                 try? await Task.sleep(for: Self.gracePeriod)
                 open.closeAll()
                 try? await Task.sleep(for: Self.closingPeriod)
-                return nil
-            }
-            group.addTask {
-                // Nil when it can't listen, which `serve()` throws.
-                if (try? await server.listeningAddress) != nil {
-                    logger.info("gRPC is listening", metadata: ["address": "\(address)"])
-                }
-                await sleepUntilCancelled()
                 return nil
             }
             defer { group.cancelAll() }
