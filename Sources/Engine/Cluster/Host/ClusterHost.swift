@@ -43,7 +43,10 @@ public final class ClusterHost {
     public let members: MembershipTable
     /// Why the node's own storage can no longer be trusted; set once, final: the process must stop (fsync is never
     /// retried).
-    public private(set) var failure: String?
+    ///
+    /// Unchecked, as are three numbers below: every turn reads them several times, and they are only read or assigned
+    /// as a whole, so that no two accesses can overlap.
+    @exclusivity(unchecked) public private(set) var failure: String?
     /// Told of every declaration, on the host's thread; old ones too, when the controller's log is replayed.
     public var membershipObserver: (ClusterMembership) -> Void = { _ in }
     // See ``connect(nameOfGroup:reopen:outageObserver:leaderObserver:targetsReached:)``.
@@ -61,13 +64,13 @@ public final class ClusterHost {
     private(set) var groupsWithSnapshots: [Group] = []
     private var groupByID: [GroupID: Group] = [:]
     /// Groups that were taken out since the start.
-    private(set) var groupsRemoved = 0
+    @exclusivity(unchecked) private(set) var groupsRemoved = 0
     private var seed: UInt64
     let observer: @Sendable (GroupID, GroupStatus) -> Void
 
-    var nextTick: UInt64 = 0
+    @exclusivity(unchecked) var nextTick: UInt64 = 0
     var nextLeaderships: UInt64 = 0
-    var ticksToHeartbeat = 0
+    @exclusivity(unchecked) var ticksToHeartbeat = 0
     var peers = PeerWatch()
     var replication = ReplicationWatch()
     var roundTrips: RoundTrips

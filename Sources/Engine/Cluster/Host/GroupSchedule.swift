@@ -9,8 +9,9 @@ final class GroupSchedule {
         fileprivate var isAwake = false
     }
 
-    private var dirty: [Group] = []
-    private(set) var awake: [Group] = []
+    // Unchecked: every turn reads these lists several times, and nothing that changes one calls back into this type.
+    @exclusivity(unchecked) private var dirty: [Group] = []
+    @exclusivity(unchecked) private(set) var awake: [Group] = []
 
     /// Bytes that each group may keep of its log in memory beyond what it needs; follows from how many groups there
     /// are.
@@ -45,7 +46,7 @@ final class GroupSchedule {
     }
 
     /// Groups whose proposals are delayed.
-    private var delayed: [Group] = []
+    @exclusivity(unchecked) private var delayed: [Group] = []
 
     func delay(_ group: Group) {
         if !delayed.contains(where: { $0 === group }) { delayed.append(group) }

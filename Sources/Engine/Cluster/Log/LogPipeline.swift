@@ -194,7 +194,7 @@ struct LogPipeline {
     }
 
     private mutating func finishRequest() {
-        guard var request else { return }
+        guard var request = request.take() else { return }
         sequence += 1
         request.sequence = sequence
         release.sequence = sequence
@@ -203,7 +203,6 @@ struct LogPipeline {
         request.expectation = expectation
         finished.append(request)
         awaiting.append(release)
-        self.request = nil
         release = StorageRelease()
     }
 

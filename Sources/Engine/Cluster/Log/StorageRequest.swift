@@ -162,7 +162,7 @@ public struct StorageReceipt: Sendable {
 
     /// Requests of one group were carried out together.
     init(_ first: StorageRequest, _ later: [StorageRequest]) {
-        self.init(group: first.group, sequence: (later.last ?? first).sequence, failure: nil)
+        self.init(group: first.group, sequence: later.last?.sequence ?? first.sequence, failure: nil)
         answers = later.reduce(first.answers) { $0 + $1.answers }
         expectation = first.expectation
     }

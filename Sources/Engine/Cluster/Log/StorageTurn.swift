@@ -13,6 +13,11 @@ public struct StorageTurn {
 
     /// Arranges requests that were queued in this order.
     public init(_ requests: [StorageRequest]) {
+        // The usual case when few clients write.
+        if requests.count <= 1 {
+            batches = requests.isEmpty ? [] : [[requests]]
+            return
+        }
         var runs: [Run] = []
         // Where each group's newest run is; a thousand groups may vote at once.
         var newest: [GroupID: Int] = [:]
