@@ -133,7 +133,8 @@ public struct StorageRequest: Sendable {
     /// Durable writes that ``perform(with:)`` takes.
     public func syncs(with later: [StorageRequest] = []) -> Int {
         let all = [self] + later
-        return (all.contains { $0.hardState != nil } ? 1 : 0) + (all.contains { !$0.frames.isEmpty } ? 1 : 0)
+        let syncsEntries = durability == .power && all.contains { !$0.frames.isEmpty }
+        return (all.contains { $0.hardState != nil } ? 1 : 0) + (syncsEntries ? 1 : 0)
             + (seal == nil ? 0 : seal == .end ? 3 : 1)
     }
 
