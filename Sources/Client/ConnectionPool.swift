@@ -29,6 +29,8 @@ final class ConnectionPool: Sendable {
     private static let pingAfter = Duration.seconds(2)
     /// The longest pause before a node that can't be reached is tried again.
     private static let backoffMax = Duration.milliseconds(250)
+    /// The largest HTTP/2 frame. With the usual 16 KiB a batch of records passes every handler in many parts.
+    private static let frameBytesMax = 256 * 1024
     private static let liveness = SocketLiveness(connectTimeout: .milliseconds(700), unacknowledgedMax: .seconds(2))
 
     /// How long calls under way may keep a closing client.
@@ -107,6 +109,7 @@ final class ConnectionPool: Sendable {
         config.connection.flushCoalescing = nil
         config.connection.maxIdleTime = nil
         config.http2.targetWindowSize = options.windowBytes
+        config.http2.maxFrameSize = frameBytesMax
         config.backoff.initial = .milliseconds(20)
         config.backoff.max = backoffMax
         config.connection.keepalive = .init(time: pingAfter, timeout: options.pingTimeout, allowWithoutCalls: true)

@@ -11,6 +11,8 @@ import NIOPosix
 enum GRPCServerSettings {
     /// Bytes that a client may send ahead of the server's reading.
     static let windowBytes = 8 * 1024 * 1024
+    /// The largest HTTP/2 frame. With the usual 16 KiB a batch of records passes every handler in many parts.
+    static let frameBytesMax = 256 * 1024
     /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
     /// RESOURCE_EXHAUSTED.
     static let requestBytesMax = KeyValueLimits.valueBytesMax + 2 * KeyValueLimits.keyBytesMax
@@ -46,6 +48,7 @@ enum GRPCServerSettings {
                 clientBehavior: .init(
                     minPingIntervalWithoutCalls: .seconds(clientPingSecondsMin), allowWithoutCalls: true))
             config.http2.targetWindowSize = windowBytes
+            config.http2.maxFrameSize = frameBytesMax
             config.http2.maxConcurrentStreams = callsMax
             config.rpc.maxRequestPayloadSize = requestBytesMax
             config.channelDebuggingCallbacks.onAcceptHTTP2Stream = { channel in
