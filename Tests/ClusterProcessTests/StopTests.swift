@@ -26,6 +26,21 @@ extension ProcessTests {
             }
         }
 
+        /// The first listener is up, and the others may not be yet.
+        @Test func aNodeStopsWellWhileItStarts() async throws {
+            for _ in 0..<20 {
+                let folder = try TemporaryFolder()
+                let node = try TestNode(name: "node1", folder: folder.path)
+                try node.start()
+                let deadline = ContinuousClock.now + .seconds(30)
+                while !node.log.contains("is listening"), .now < deadline {
+                    try await Task.sleep(for: .milliseconds(1))
+                }
+                try node.stopWell()
+                withExtendedLifetime(folder) {}
+            }
+        }
+
         /// Connects, asks and leaves until it is cancelled.
         private static func comeAndGo(_ address: String) async {
             while !Task.isCancelled {
