@@ -20,6 +20,10 @@ final class ChildProcess: Sendable {
     private static let alive = Mutex<[pid_t]>([])
     /// Part of util-linux: sets the parent-death signal and execs.
     private static let setpriv = "/usr/bin/setpriv"
+    private static let padding = Mutex("")
+
+    /// Children that start from now on have this text in their environment. Nobody reads it: only its size counts.
+    static func pad(with text: String) { padding.withLock { $0 = text } }
 
     /// Starts `executable` with its output appended to `logPath`, in a process group of its own (so that Ctrl-C in the
     /// terminal reaches LoadGen only).
@@ -28,6 +32,8 @@ final class ChildProcess: Sendable {
         if access(ChildProcess.setpriv, X_OK) == 0 {
             line = [ChildProcess.setpriv, "--pdeathsig", "KILL"] + line
         }
+        let padding = ChildProcess.padding.withLock { $0 }
+        if !padding.isEmpty { line = ["/usr/bin/env", "LOADGEN_PADDING=" + padding] + line }
         pid = try ChildProcess.spawn(line, logPath: logPath)
         let pid = pid
         ChildProcess.alive.withLock { $0.append(pid) }

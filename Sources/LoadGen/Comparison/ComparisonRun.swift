@@ -52,6 +52,7 @@ final class ComparisonRun {
         for (block, order) in Self.orders(sides: works[0].sides.count + 1, blocks: blocks, seed: seed)
             .enumerated()
         {
+            ChildProcess.pad(with: Self.padding(ofBlock: block))
             let before = ProcessorTimes.now()
             for work in works where !failures.contains(where: { $0.measurement == work.name }) {
                 do throws(LoadGenError) {
@@ -120,6 +121,10 @@ final class ComparisonRun {
         }
         return orders
     }
+
+    /// Filler for the environment of a block's processes. Its size moves their stacks, so that no side keeps a lucky
+    /// alignment through all blocks (Mytkowicz et al., ASPLOS 2009). The steps visit every 16th byte of a page.
+    static func padding(ofBlock block: Int) -> String { String(repeating: "x", count: block * 1584 % 4096) }
 
     /// An empty folder, and nothing left to write back.
     private static func empty(_ folder: String) throws(LoadGenError) {

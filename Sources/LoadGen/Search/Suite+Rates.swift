@@ -82,8 +82,12 @@ extension Suite {
             case .probe(let rate):
                 search.record(isSustained: try measure(rate, plan.windowSeconds, plan, offer).isSustained)
             case .confirm(let rate):
+                let debt = plan.workload == .keyValueWrite ? target.compactionDebt() : nil
                 let point = try measure(rate, plan.windowSeconds * RatePlan.confirmationFactor, plan, offer)
                 if point.isSustained { report.curve?.sustained = point }
+                if point.isSustained, let debt, let after = target.compactionDebt() {
+                    report.checks.append(CompactionDebt.check(before: debt, after: after))
+                }
                 search.record(isSustained: point.isSustained)
             case .done: return
             }

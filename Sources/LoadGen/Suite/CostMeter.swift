@@ -31,32 +31,39 @@ struct CostMeter {
 extension Target {
     /// The counters of every server; empty when one has no HTTP listener or does not answer within a second.
     func counters() -> [ServerCounters] {
+        scrape().map { ServerCounters(metrics: $0.metrics, deviceBytes: $0.pid.flatMap(ProcessFacts.deviceBytes(of:))) }
+    }
+
+    /// `/metrics` of every server or of none, and its process where LoadGen started it.
+    func scrape() -> [(metrics: [UInt8], pid: Int32?)] {
         var servers: [(probe: NodeProbe?, pid: Int32?)] = []
         for node in cluster?.nodes ?? [] { servers.append((node.probe, node.process?.pid)) }
         for member in running?.members ?? [] {
             let address = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
             servers.append((address.map { NodeProbe(address: $0) }, nil))
         }
-        var counters: [ServerCounters] = []
+        var answers: [(metrics: [UInt8], pid: Int32?)] = []
         for (probe, pid) in servers {
             guard let body = probe?.get("/metrics", seconds: 1) else { return [] }
-            counters.append(ServerCounters(metrics: body, deviceBytes: pid.flatMap(ProcessFacts.deviceBytes(of:))))
+            answers.append((body, pid))
         }
-        return counters
+        return answers
     }
 }
 
 extension ServerCounters {
     /// - Parameter metrics: a node's `/metrics`. The metrics that are read here have no labels.
     init(metrics: [UInt8], deviceBytes: UInt64?) {
-        let lines = metrics.split(separator: UInt8(ascii: "\n"))
-        func value(_ name: String) -> Double? {
-            let prefix = Array((name + " ").utf8)
-            guard let line = lines.first(where: { $0.starts(with: prefix) }) else { return nil }
-            return Double(String(decoding: line.dropFirst(prefix.count), as: UTF8.self))
-        }
+        func value(_ name: String) -> Double? { metricValue(name, in: metrics) }
         self.init(
             startSeconds: value("process_start_time_seconds"), cpuSeconds: value("process_cpu_seconds_total"),
             deviceBytes: deviceBytes.map { Double($0) }, syncs: value("strata_log_syncs_total"))
     }
+}
+
+/// The value of a metric without labels in a node's `/metrics`.
+func metricValue(_ name: String, in metrics: [UInt8]) -> Double? {
+    let prefix = Array((name + " ").utf8)
+    let line = metrics.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: prefix) }
+    return line.flatMap { Double(String(decoding: $0.dropFirst(prefix.count), as: UTF8.self)) }
 }
