@@ -60,11 +60,12 @@ extension Node {
 }
 
 private final class LastResult: Sendable {
-    let value = Mutex<Result<Void, RequestError>>(.success(()))
+    /// Nil while a request is under way.
+    let value = Mutex<Result<Void, RequestError>?>(.failure(.unavailable("not asked yet")))
 }
 
 extension LoneNode {
-    private static let attemptsMax = 20_000
+    private static let turnsMax = 200_000
 
     /// A node that leads the topic's only partition, which holds one batch.
     fileprivate static func withTopic() throws -> LoneNode {
@@ -79,17 +80,16 @@ extension LoneNode {
     /// Repeats a request until it succeeds: a new Raft group refuses requests until it has a leader.
     fileprivate func retry(_ request: (Node, @escaping Completion) -> Void) throws(RequestError) {
         let last = LastResult()
-        for _ in 0..<Self.attemptsMax {
-            answer { node, answer in
-                request(node) { result in
-                    last.value.withLock { $0 = result }
-                    answer.take(.success(()))
-                }
+        for _ in 0..<Self.turnsMax {
+            switch last.value.withLock({ $0.take() }) {
+            case .success?: return
+            case .failure?: request(node) { result in last.value.withLock { $0 = result } }
+            case nil: break
             }
-            if case .success = last.value.withLock({ $0 }) { return }
-            // A refusal may come at once. A write lets the node work and its clock move.
-            answer { node, answer in node.keyValue.put(key: [0], value: [0]) { answer.take($0) } }
+            turn()
+            // A server has a thread for this. Requests that wait for their coordinator go on here.
+            node.consumerGroups.poll()
         }
-        try last.value.withLock { $0 }.get()
+        throw .unavailable("the request did not succeed in \(Self.turnsMax) turns")
     }
 }

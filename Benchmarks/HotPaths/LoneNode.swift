@@ -76,7 +76,8 @@ final class LoneNode: HostEnvironment {
         while !answer.hasCome { turn() }
     }
 
-    private func turn() {
+    /// One turn of the host, and everything that it hands to others.
+    func turn() {
         let now = clock.now.add(Self.turnNanoseconds, ordering: .relaxed).newValue
         _ = node.host.poll(now: now)
         let batches = StorageTurn(requests).batches
