@@ -58,6 +58,15 @@ let httpClient: [Target.Dependency] = [
     .product(name: "AsyncHTTPClient", package: "async-http-client"),
     .product(name: "NIOHTTP1", package: "swift-nio"),
 ]
+let tls: [Target.Dependency] = [
+    .product(name: "NIOSSL", package: "swift-nio-ssl"),
+    .product(name: "NIOTLS", package: "swift-nio"),
+]
+let cryptography: [Target.Dependency] = [
+    .product(name: "Crypto", package: "swift-crypto"),
+    .product(name: "CryptoExtras", package: "swift-crypto"),
+    .product(name: "X509", package: "swift-certificates"),
+]
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
@@ -88,11 +97,14 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
+        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", exact: "1.7.3"),
         .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics", exact: "2.13.0"),
         .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-http2", exact: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
         .package(url: "https://github.com/apple/swift-protobuf", exact: "1.39.0"),
         .package(url: "https://github.com/apple/swift-system", exact: "1.8.1"),
         .package(url: "https://github.com/apple/swift-configuration", exact: "1.4.0"),
@@ -158,8 +170,8 @@ let package = Package(
             name: "StrataProtocol", dependencies: grpc, path: "Sources/Protocol", exclude: ["Proto"],
             resources: [.embedInCode("Generated/descriptors.binpb")], swiftSettings: settings),
         .target(
-            name: "StrataClient", dependencies: ["StrataProtocol", "Records"] + grpc + nio, path: "Sources/Client",
-            swiftSettings: settings),
+            name: "StrataClient", dependencies: ["StrataProtocol", "Records"] + grpc + nio + tls,
+            path: "Sources/Client", swiftSettings: settings),
         .target(
             name: "LabKit", dependencies: ["Base", "Telemetry", histogram], path: "Sources/LabKit",
             swiftSettings: settings),
@@ -177,14 +189,14 @@ let package = Package(
                 .product(name: "Configuration", package: "swift-configuration"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ] + grpc + nio + http2 + httpClient,
+            ] + grpc + nio + http2 + httpClient + tls + cryptography,
             path: "Sources/Server", swiftSettings: settings),
         .executableTarget(
             name: "LoadGen",
             dependencies: [
                 "Base", "LabKit", "StrataClient", "StrataProtocol", "Storage", "Memory", "Records", "Telemetry",
                 "FileIO", "PosixIO", "UringIO", "IOBackend", logging, arguments, histogram,
-            ] + grpc + nio + httpClient,
+            ] + grpc + nio + httpClient + tls + cryptography,
             path: "Sources/LoadGen", resources: [.embedInCode("Faults/ClockShift/clock-shift.c")],
             swiftSettings: settings),
 
@@ -263,7 +275,7 @@ let package = Package(
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ] + grpc + nio + http2),
+            ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records"] + grpc + nio),
         .testTarget(
             name: "LabKitTests", dependencies: ["Base", "LabKit", "Telemetry", histogram], path: "Tests/LabKitTests",
