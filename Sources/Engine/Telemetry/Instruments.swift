@@ -66,7 +66,7 @@ public final class Histogram: Sendable {
     }
 
     /// Counts up to and including each bound, then all.
-    var cumulative: [UInt64] {
+    public var cumulative: [UInt64] {
         var total: UInt64 = 0
         return buckets.map { bucket in
             total += bucket.value
