@@ -151,7 +151,8 @@ let package = Package(
         engine("Cluster", ["Base", "Raft", "SegmentedLog", "FileIO", "Memory", "CEngine"]),
         engine("ReplicatedStore", ["Cluster", "Storage", "SegmentedLog", "Raft", "FileIO"]),
         engine("KeyValue", ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"]),
-        engine("Broker", ["Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"]),
+        engine("AccessControl", ["Base"]),
+        engine("Broker", ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"]),
         engine("ConsumerGroups", ["Base"]),
         engine(
             "GroupService",
@@ -162,7 +163,7 @@ let package = Package(
             name: "StrataNode",
             dependencies: [
                 "Base", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "ReplicatedStore", "Storage",
-                "SegmentedLog", "Raft", "FileIO", "CEngine",
+                "SegmentedLog", "Raft", "FileIO", "CEngine", "AccessControl",
             ],
             path: "Sources/Engine/Node", swiftSettings: engineSettings),
 
@@ -180,7 +181,8 @@ let package = Package(
             dependencies: [
                 "Base", "FileIO", "PosixIO", "IOBackend", "FaultyIO", "Memory", "Storage", "SegmentedLog", "Raft",
                 "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "ReplicatedStore", "StrataNode",
-                "Records", "Telemetry", "StrataProtocol", "StrataClient", "BuildInfo", logging, arguments,
+                "Records", "Telemetry", "StrataProtocol", "StrataClient", "BuildInfo", "AccessControl", logging,
+                arguments,
                 .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "Yams", package: "Yams"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -248,7 +250,8 @@ let package = Package(
             exclude: ["Scenarios"], swiftSettings: settings),
         tests("KeyValueTests", ["KeyValue", "Cluster", "Raft", "SegmentedLog", "Storage", "SimulatedIO", "FileIO"]),
         tests(
-            "BrokerTests", ["Base", "Broker", "Cluster", "Raft", "Records", "SegmentedLog", "SimulatedIO", "FileIO"]),
+            "BrokerTests",
+            ["AccessControl", "Base", "Broker", "Cluster", "Raft", "Records", "SegmentedLog", "SimulatedIO", "FileIO"]),
         tests("ConsumerGroupsTests", ["ConsumerGroups", "Base"]),
         tests(
             "GroupServiceTests",
@@ -263,14 +266,15 @@ let package = Package(
             "SimulationTests",
             [
                 "Base", "StrataNode", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "Storage",
-                "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Records",
+                "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Records", "AccessControl",
             ], engineSettings),
         tests(
             "ServerTests",
             [
                 "Base", "Server", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "Records",
                 "StrataProtocol", "StrataClient", "Raft", "FileIO", "FaultyIO", "PosixIO", "SimulatedIO",
-                "SegmentedLog", "Storage", "StrataNode", "Telemetry", "TestSupport", logging, arguments,
+                "SegmentedLog", "Storage", "StrataNode", "Telemetry", "TestSupport", "AccessControl", logging,
+                arguments,
                 .product(name: "Configuration", package: "swift-configuration"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
@@ -315,7 +319,7 @@ if Context.environment["STRATA_FUZZ"] != nil, let place = package.targets.firstI
             dependencies: [
                 "Base", "Storage", "SegmentedLog", "Records", "Memory", "CEngine", "FileIO", "SimulatedIO",
                 "TestSupport", "Raft", "Cluster", "KeyValue", "Broker", "StrataNode", "StrataProtocol", "Server",
-                logging,
+                "AccessControl", logging,
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ] + nio + grpc,
             path: "Tests/Fuzz", swiftSettings: settings))

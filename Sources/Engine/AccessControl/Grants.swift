@@ -1,0 +1,82 @@
+// Everything that one user may do. Front ends ask for each request, so a question about one resource allocates nothing.
+// What no permission allows is denied.
+
+/// The permissions of all roles of a user.
+public struct Grants: Hashable, Sendable {
+    /// Allows everything, as the role `admin` does.
+    public static let all = Grants([.admin])
+    /// Allows nothing.
+    public static let nothing = Grants([])
+
+    /// Whether the user has the role `admin`.
+    public let isAdministrator: Bool
+    /// One list for each role. Users of the same role share its storage.
+    @usableFromInline let lists: [[Permission]]
+
+    /// The union of these roles.
+    public init(_ roles: [Role]) {
+        isAdministrator = roles.contains(.admin)
+        lists = roles.map(\.permissions)
+    }
+
+    /// Each permission once, in the order of the roles.
+    public var permissions: [Permission] {
+        var seen: Set<Permission> = []
+        return lists.joined().filter { seen.insert($0).inserted }
+    }
+
+    /// Whether the user may do this.
+    /// - Complexity: O(permissions of the user); O(1) for an administrator.
+    public func allows(_ action: Action, _ resource: Resource) -> Bool {
+        switch resource {
+        case .topic(let name), .group(let name): allows(action, resource.kind, named: name.utf8)
+        case .key(let key): allows(action, .key, named: key)
+        case .cluster, .users: allowsSome(action, resource.kind)
+        }
+    }
+
+    /// Whether the user may do this with the topic, group or key whose name has these bytes.
+    @inlinable
+    public func allows(_ action: Action, _ kind: Permission.Kind, named name: some Collection<UInt8>) -> Bool {
+        holds(action, kind) { $0.isPrefix ? name.starts(with: $0.pattern) : name.elementsEqual($0.pattern) }
+    }
+
+    /// Whether the user may do anything with the resource. Lists show only such resources.
+    public func allowsAnyAction(on resource: Resource) -> Bool {
+        allows(.read, resource) || allows(.write, resource) || allows(.manage, resource)
+    }
+
+    /// Whether the user may do this with at least one resource of a kind.
+    public func allowsSome(_ action: Action, _ kind: Permission.Kind) -> Bool { holds(action, kind) { _ in true } }
+
+    /// Whether one permission covers every key that begins with `prefix`.
+    public func allows(_ action: Action, keysWithPrefix prefix: [UInt8]) -> Bool {
+        holds(action, .key) { $0.isPrefix && prefix.starts(with: $0.pattern) }
+    }
+
+    /// Whether one permission covers every key from `start` up to, but not including, `end`.
+    /// - Parameter end: nil or empty for a range without an end.
+    public func allows(_ action: Action, keysFrom start: [UInt8], to end: [UInt8]?) -> Bool {
+        holds(action, .key) { permission in
+            guard permission.isPrefix else { return start == permission.pattern && end == start + [0] }
+            guard start.starts(with: permission.pattern) else { return false }
+            // The first key behind all keys with the prefix. There is none behind a prefix of 0xff bytes.
+            guard let last = permission.pattern.lastIndex(where: { $0 != .max }) else { return true }
+            var bound = permission.pattern[...last]
+            bound[last] += 1
+            guard let end, !end.isEmpty else { return false }
+            return !bound.lexicographicallyPrecedes(end)
+        }
+    }
+
+    @inlinable
+    func holds(_ action: Action, _ kind: Permission.Kind, where matches: (Permission) -> Bool) -> Bool {
+        if isAdministrator { return true }
+        for list in lists {
+            for permission in list where permission.action == action && permission.kind == kind {
+                if matches(permission) { return true }
+            }
+        }
+        return false
+    }
+}
