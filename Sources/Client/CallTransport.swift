@@ -22,15 +22,19 @@ final class CallTransport: ClientTransport {
     }
 
     private let make: @Sendable () throws -> Connection
+    private let handshakes: HandshakeWatch?
     private let first: Connection
     private let state: Mutex<State>
     /// Connections that `connect()` is to run.
     private let opened: AsyncStream<Connection>
     private let newConnection: AsyncStream<Connection>.Continuation
 
-    /// - Parameter make: makes a connection, which does nothing yet.
-    init(_ make: @escaping @Sendable () throws -> Connection) throws {
+    /// - Parameters:
+    ///   - handshakes: knows why there is no connection; nil without TLS.
+    ///   - make: makes a connection, which does nothing yet.
+    init(handshakes: HandshakeWatch? = nil, _ make: @escaping @Sendable () throws -> Connection) throws {
         self.make = make
+        self.handshakes = handshakes
         first = try make()
         state = Mutex(State(connections: [first]))
         (opened, newConnection) = AsyncStream.makeStream()
@@ -65,7 +69,19 @@ final class CallTransport: ClientTransport {
     ) async throws -> Value {
         let (place, connection) = try enter()
         defer { state.withLock { $0.calls[place] -= 1 } }
-        return try await connection.withStream(descriptor: descriptor, options: options, closure)
+        guard let handshakes else {
+            return try await connection.withStream(descriptor: descriptor, options: options, closure)
+        }
+        let opened = SentFlag()
+        do {
+            return try await connection.withStream(descriptor: descriptor, options: options) { stream, context in
+                opened.set()
+                return try await closure(stream, context)
+            }
+        } catch {
+            guard !opened.isSet, let refusal = handshakes.refusal else { throw error }
+            throw RPCError(code: .unavailable, message: refusal.description, cause: refusal)
+        }
     }
 
     /// Takes a place on the first connection that has room, or on a new one.

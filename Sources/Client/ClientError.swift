@@ -29,6 +29,12 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         case groupInUse
         /// The server's storage failed.
         case storage
+        /// The credentials are missing, wrong, expired or revoked. Not retried.
+        case unauthenticated
+        /// No role of the user allows the request. Not retried.
+        case permissionDenied
+        /// One side refused the other's certificate, or the server does not speak TLS. Each endpoint was tried once.
+        case tlsRefused
         /// The client was closed.
         case closed
     }

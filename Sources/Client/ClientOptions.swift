@@ -24,6 +24,11 @@ public struct ClientOptions: Hashable, Sendable {
     /// Without, such a write fails as ``ClientError/Code/unknown``.
     public var usesSessions = true
 
+    /// The certificates for TLS; nil connects in plain text.
+    public var tls: ClientTLS?
+    /// The password or the token that each call carries. Without ``tls`` it is sent only to loopback addresses.
+    public var credentials: Credentials?
+
     /// What suits a server in the same data centre.
     public init() {}
 }

@@ -55,8 +55,16 @@ final class ConnectionPool: Sendable {
             if state.isClosed { return .failure(ClientError(.closed, "the client is closed")) }
             if let entry = state.entries[address] { return .success(entry.client) }
             do {
-                let transport = try CallTransport { try ConnectionPool.transport(host, port, options) }
-                let client = GRPCClient(transport: transport)
+                // Servers name further addresses, so the check of the endpoints is not enough.
+                try options.credentials?.checkSending(to: host, isEncrypted: options.tls != nil)
+                let handshakes = options.tls.map { HandshakeWatch($0, address: address) }
+                let transport = try CallTransport(handshakes: handshakes) {
+                    try ConnectionPool.transport(host, port, options, handshakes)
+                }
+                let interceptors = options.credentials.map {
+                    [AuthorizationInterceptor(authorization: $0.authorization)]
+                }
+                let client = GRPCClient(transport: transport, interceptors: interceptors ?? [])
                 let hasEnded = EndedFlag()
                 // Ends when the client shuts down; an error means the same and shows up in the calls.
                 let running = Task {
@@ -102,7 +110,7 @@ final class ConnectionPool: Sendable {
     }
 
     private static func transport(
-        _ host: String, _ port: Int, _ options: ClientOptions
+        _ host: String, _ port: Int, _ options: ClientOptions, _ handshakes: HandshakeWatch?
     ) throws -> HTTP2ClientTransport.Posix {
         var config = HTTP2ClientTransport.Posix.Config.defaults
         // Coalescing waits 100 µs in each direction for more to send; batches come in one message already.
@@ -113,9 +121,17 @@ final class ConnectionPool: Sendable {
         config.backoff.initial = .milliseconds(20)
         config.backoff.max = backoffMax
         config.connection.keepalive = .init(time: pingAfter, timeout: options.pingTimeout, allowWithoutCalls: true)
-        config.channelDebuggingCallbacks.onCreateTCPConnection = { liveness.applyBeforeConnecting($0) }
+        config.channelDebuggingCallbacks.onCreateTCPConnection = { channel in
+            do {
+                try handshakes?.secure(channel, host: host)
+            } catch {
+                return channel.eventLoop.makeFailedFuture(error)
+            }
+            return liveness.applyBeforeConnecting(channel)
+        }
         let isLiteral = host.allSatisfy { $0.isNumber || $0 == "." }
         let target: any ResolvableTarget = isLiteral ? .ipv4(address: host, port: port) : .dns(host: host, port: port)
-        return try HTTP2ClientTransport.Posix(target: target, transportSecurity: .plaintext, config: config)
+        return try HTTP2ClientTransport.Posix(
+            target: target, transportSecurity: handshakes == nil ? .plaintext : .customSecure, config: config)
     }
 }

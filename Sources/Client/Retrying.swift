@@ -54,11 +54,18 @@ extension StrataClient {
         _ attempt: @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
     ) async throws(ClientError) -> Value {
         var address = first ?? anyEndpoint()
+        var refusing: Set<String> = []
         while true {
             let failure: ClientError
             switch await attempt(address, callOptions(until: deadline, isRepeatable: isRepeatable)) {
             case .done(let value): return value
-            case .failed(let error): throw error
+            case .failed(let error):
+                // One node with a bad certificate must not fail a request that another node can serve.
+                guard error.code == .tlsRefused, refusing.insert(address).inserted,
+                    let other = endpoints.first(where: { !refusing.contains($0) })
+                else { throw error }
+                failure = error
+                address = other
             case .retry(let error, let leader):
                 failure = error
                 address = leader ?? anyEndpoint()
@@ -86,8 +93,10 @@ extension StrataClient {
                 ? .failed(ClientError(.unknown, "\(address): \(error)"))
                 : .retry(ClientError(.unavailable, "\(address): \(error)"), leader: nil)
         }
+        if let refusal = ClientError.refusal(error) { return .failed(refusal) }
         if let decided = decided(error, from: address, isIdempotent: isIdempotent) as Attempt<Value>? { return decided }
         let text = "\(address): \(error.message) (\(error.code))"
+        if error.isRateLimit { return .retry(ClientError(.unavailable, text), leader: nil) }
         if error.code == .unimplemented {
             let text =
                 "what answers at \(address) does not know this call: it is of another version, or no Strata server"

@@ -46,6 +46,7 @@ extension StrataClient {
                 return nil
             }
         } catch let error as RPCError {
+            if let refusal = ClientError.refusal(error) { throw refusal }
             throw ClientError(
                 error.code == .invalidArgument ? .invalid : .unavailable,
                 "\(address): \(error.message) (\(error.code))")

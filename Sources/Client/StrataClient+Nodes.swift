@@ -63,12 +63,18 @@ extension StrataClient {
     }
 
     /// Asks one node about itself, once.
-    /// - Throws: when it does not answer in time.
+    /// - Throws: when it does not answer in time; a ``ClientError`` when it refuses the caller.
     public func describeNode(at address: String, within timeout: Duration) async throws -> NodeDetails {
         var callOptions = streamOptions
         callOptions.timeout = timeout
         let client = Strata_V1_Admin.Client(wrapping: try pool.connection(to: address))
-        let response = try await client.describeNode(.init(), options: callOptions)
+        let response: Strata_V1_DescribeNodeResponse
+        do {
+            response = try await client.describeNode(.init(), options: callOptions)
+        } catch let error as RPCError {
+            if let refusal = ClientError.refusal(error) { throw refusal }
+            throw error
+        }
         let groups = response.groups.map { ($0.group, NodeDetails.Position(committed: $0.committed, last: $0.last)) }
         var details = NodeDetails(
             version: response.version, groups: Dictionary(groups) { $1 }, timeMilliseconds: response.timeMs,

@@ -27,12 +27,15 @@ public final class StrataClient: Sendable {
     private let next = Atomic<Int>(0)
 
     /// Connects to nothing yet.
-    /// - Throws: when there is no endpoint or one is no address.
+    /// - Throws: when there is no endpoint or one is no address, or when credentials would cross a network without TLS.
     public init(endpoints: [String], options: ClientOptions = ClientOptions()) throws(ClientError) {
         guard !endpoints.isEmpty else {
             throw ClientError(.invalid, "a client needs the address of at least one server")
         }
-        for endpoint in endpoints { _ = try ConnectionPool.parse(endpoint) }
+        for endpoint in endpoints {
+            let host = try ConnectionPool.parse(endpoint).host
+            try options.credentials?.checkSending(to: host, isEncrypted: options.tls != nil)
+        }
         self.endpoints = endpoints
         self.options = options
         pool = ConnectionPool(options)

@@ -232,12 +232,13 @@ extension StrataClient {
                     let plain: Attempt<Value> = self.judge(
                         error, from: address, wasSent: sent.isSet, isIdempotent: false)
                     if case .retry = plain { attempts.remove() }
+                    if case .failed(let failure) = plain, failure.isRefusal { attempts.remove() }
                     return judged
                 }
             }
         } catch {
-            // Out of time: the session protects retries, not the one who gives up.
-            guard session != nil, error.code == .unavailable, attempts.value > 0 else { throw error }
+            // Out of time, or refused: the session protects retries, not the one who gives up.
+            guard session != nil, error.code == .unavailable || error.isRefusal, attempts.value > 0 else { throw error }
             throw ClientError(.unknown, error.description)
         }
     }

@@ -63,6 +63,7 @@ struct Server: AsyncParsableCommand {
     /// Every long option of every subcommand, for ``SingleDash``.
     static let longNames: Set<String> = Set(Setting.all.map { String($0.flag.dropFirst(2)) }).union([
         "config", "help", "version",
+        "tls", "ca-file", "cert-file", "key-file", "user", "password-file", "token-file",
         "topic", "partition", "message", "count", "acks", "endpoint", "broker", "from-beginning", "offset",
         "max-messages", "file", "key", "key-separator", "header", "partitioner", "compression", "quiet", "timestamp",
         "follow",
@@ -73,6 +74,7 @@ struct Server: AsyncParsableCommand {
 
     /// Those of them that take no value. A test compares this with what the commands declare.
     static let flagNames: Set<String> = [
+        "tls",
         "help", "version", "from-beginning", "list", "describe", "join", "registry", "dry-run", "quiet", "follow",
         "exit-at-end", "accept-data-loss",
     ]

@@ -75,7 +75,7 @@ final class Membership: Sendable {
         do throws(ClientError) {
             answer = try await send(request)
         } catch {
-            if error.code == .closed || error.code == .invalid { ownership.fail(error) }
+            if error.code == .closed || error.code == .invalid || error.isRefusal { ownership.fail(error) }
             return Self.retryPause
         }
         guard !answer.response.hasError else { return refused(answer.response.error) }
@@ -170,6 +170,7 @@ final class Membership: Sendable {
                 }
                 break
             } catch {
+                if error.isRefusal { return ownership.fail(error) }
                 // Without the offsets nothing can be read, and others should not wait for it.
                 if ownership.isOver || Task.isCancelled { return }
             }

@@ -264,15 +264,34 @@ extension PartitionProducer {
                 try await writer.write(contentsOf: self.messages(items))
             }
         }
+        let (accepted, answered) = (SentFlag(), SentFlag())
         do {
             try await client.broker(address).produceStream(request: outgoing, options: client.streamOptions) {
                 response in
-                for try await message in response.messages { self.answer(message) }
+                if case .success = response.accepted { accepted.set() }
+                for try await message in response.messages {
+                    answered.set()
+                    self.answer(message)
+                }
             }
             return true
+        } catch let error as RPCError {
+            // A stream that was ended in mid-flow leaves its batches in doubt; the next stream gets the refusal.
+            if !answered.isSet, let refusal = ClientError.refusal(error) {
+                endBatchesUnderWay(refusal)
+                drop({ _ in refusal }) { _ in true }
+            } else if !accepted.isSet, error.isRateLimit {
+                endBatchesUnderWay(ClientError(.unavailable, "\(address): \(error.message)"))
+            }
+            return false
         } catch {
+            if let error = error as? ClientError, error.code == .invalid { drop({ _ in error }) { _ in true } }
             return false
         }
+    }
+
+    private func endBatchesUnderWay(_ error: ClientError) {
+        for number in state.withLock({ Array($0.underWay.keys) }) { retryOrFail(number, error) }
     }
 
     private func messages(_ items: [Item]) -> [Strata_V1_ProduceRequest] {

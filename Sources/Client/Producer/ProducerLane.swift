@@ -153,7 +153,7 @@ final class ProducerLane: Sendable {
                 numbers.stored(batch.records.count)
                 return receipt
             } catch {
-                if error.code == .unknown || error.code == .sessionExpired { numbers.spend() }
+                if error.code == .unknown || error.code == .sessionExpired || error.isRefusal { numbers.spend() }
                 // The cluster does not know the id any more, and certainly has not stored the batch.
                 guard error.code == .sessionExpired, !hasNewNumbers else { throw error }
                 hasNewNumbers = true

@@ -182,6 +182,8 @@ extension StrataClient {
         _ error: RPCError, _ topic: String, _ partition: UInt32, _ address: String
     ) throws(ClientError) -> ClientError {
         let text = "\(address): \(error.message)"
+        if let refusal = ClientError.refusal(error) { throw refusal }
+        if error.isRateLimit { return ClientError(.unavailable, text) }
         switch error.code {
         case .notFound: throw ClientError(.unknownTopic, text)
         case .invalidArgument, .unimplemented, .resourceExhausted: throw ClientError(.invalid, text)

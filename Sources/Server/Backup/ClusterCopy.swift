@@ -92,6 +92,7 @@ struct ClusterCopy: Sendable {
                 guard !members.isEmpty else { throw ClientError(.unavailable, "no member holds \(name)") }
                 return try await copy(id, name, from: members[attempt % members.count])
             } catch let error as ClientError {
+                if error.code == .unauthenticated || error.code == .permissionDenied { throw error }
                 attempt += 1
                 guard error.code == .unavailable, ContinuousClock.now < deadline else {
                     throw CommandError.failed(

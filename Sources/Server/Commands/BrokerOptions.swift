@@ -11,6 +11,7 @@ struct BrokerOptions: ParsableArguments {
         name: [.long, .customLong("broker")], parsing: .singleValue,
         help: "gRPC address of any member: host:port, or :port for loopback. Several: repeat it, or write commas.")
     var endpoint = ["127.0.0.1:9092"]
+    @OptionGroup(title: "Security") var security: SecurityOptions
 
     /// How long the client's orderly end is waited for; the command is over anyway, and looking up a host name that
     /// nobody knows can take the system's resolver much longer.
@@ -33,8 +34,8 @@ struct BrokerOptions: ParsableArguments {
     func withClient<Value: Sendable>(_ body: @Sendable (StrataClient) async throws -> Value) async throws -> Value {
         let addresses = try addresses()
         let names = addresses.map(\.description)
-        try await EndpointProbe.check(addresses)
-        var options = ClientOptions()
+        var options = try security.clientOptions()
+        try await EndpointProbe.check(addresses, tls: options.tls)
         options.requestTimeout = Self.patience
         do {
             let client = try StrataClient(endpoints: names, options: options)
@@ -79,17 +80,23 @@ extension CommandError {
         case .unavailable: self = .notServed(by: endpoints, "\(error)")
         case .unknown:
             self = .failed("\(error); the request may have been carried out, so look before you repeat it")
+        case .unauthenticated: self = .failed("\(error); \(SecurityOptions.credentialsAdvice)")
         case .corruptBatch:
             let next = error.nextOffset.map { "; read on with --offset \($0)" } ?? ""
             self = .failed(error.description + next)
         case .invalid, .unknownTopic, .topicExists, .offsetOutOfRange, .sessionExpired, .unknownGroup, .groupInUse,
-            .storage, .closed:
+            .storage, .closed, .permissionDenied, .tlsRefused:
             self = .failed(error.description)
         }
     }
 }
 
 extension CommandError {
+    /// The command spoke plain text to a listener that speaks only TLS.
+    static func needsTLS(_ address: ListenAddress) -> CommandError {
+        .failed("\(address) accepts only TLS; give --ca-file with the cluster's authority, or --tls")
+    }
+
     /// Nobody does the work now.
     static func notServed(by endpoints: [String], _ reason: String) -> CommandError {
         .failed(

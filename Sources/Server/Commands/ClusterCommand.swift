@@ -13,13 +13,14 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Options: ParsableArguments {
         @Option(help: "HTTP address of any node: host:port, or :port for loopback.")
         var endpoint = "127.0.0.1:8080"
+        @OptionGroup(title: "Security") var security: SecurityOptions
 
         func get<Answer: Decodable & Sendable>(_ path: String) async throws -> Answer {
-            try await HTTPCall(endpoint: endpoint).send("GET", path, body: nil)
+            try await HTTPCall(endpoint: endpoint, security: security).send("GET", path, body: nil)
         }
 
         func change(_ method: String, _ path: String, _ body: (any Encodable)? = nil) async throws -> ChangeAnswer {
-            try await HTTPCall(endpoint: endpoint).send(
+            try await HTTPCall(endpoint: endpoint, security: security).send(
                 method, path, body: try body.map { try JSONEncoder().encode($0) })
         }
     }

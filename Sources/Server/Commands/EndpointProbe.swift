@@ -3,22 +3,25 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import NIOSSL
+import StrataClient
 
 enum EndpointProbe {
     /// A server that is just being started, by the command before this one in a script, gets this long to listen.
     private static let patience = Duration.milliseconds(600)
     private static let pause = Duration.milliseconds(50)
+    private static let notGRPC = "what answers there does not speak gRPC: it may be the port for HTTP or RESP"
 
     /// Returns as soon as one of the addresses takes a connection, and answers as a gRPC server or not at all: it may
     /// be busy.
     /// - Throws: when none did in time, with the last reason.
-    static func check(_ addresses: [ListenAddress]) async throws(CommandError) {
+    static func check(_ addresses: [ListenAddress], tls: ClientTLS? = nil) async throws(CommandError) {
         let deadline = ContinuousClock.now + patience
         let (answers, answer) = AsyncStream<String?>.makeStream()
         // None of them is waited for: looking up a host name can take the system's resolver longer, and can't be ended.
         for address in addresses {
             Task.detached {
-                while let problem = await Self.problem(with: address) {
+                while let problem = await Self.problem(with: address, tls: tls) {
                     answer.yield(problem)
                     guard ContinuousClock.now + pause < deadline else { return }
                     try? await Task.sleep(for: pause)
@@ -33,22 +36,53 @@ enum EndpointProbe {
         var reason = "no answer"
         for await problem in answers {
             guard let problem else { return }
-            reason = problem
+            if reason != notGRPC { reason = problem }
+        }
+        if tls == nil {
+            for address in addresses where reason == notGRPC {
+                if await needsTLS(address) { throw .needsTLS(address) }
+            }
         }
         throw .notServed(by: addresses.map(\.description), reason)
     }
 
     /// Why no gRPC server is at the address; nil when one may be.
-    private static func problem(with address: ListenAddress) async -> String? {
+    private static func problem(with address: ListenAddress, tls: ClientTLS?) async -> String? {
         do {
             let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
                 .connectTimeout(.milliseconds(500)).connect(host: address.host, port: address.port).get()
             defer { channel.close(promise: nil) }
-            return try await HTTP2Greeting.isAnswered(on: channel)
-                ? nil : "what answers there does not speak gRPC: it may be the port for HTTP or RESP"
+            // The client itself says at once why a handshake fails.
+            if tls != nil { return nil }
+            return try await HTTP2Greeting.isAnswered(on: channel) ? nil : notGRPC
         } catch {
             return reason(error, at: address)
         }
+    }
+
+    /// Whether a listener that has failed a request in plain text begins a TLS handshake. The probe trusts no
+    /// authority, so the handshake ends at the server's certificate.
+    static func needsTLS(_ address: ListenAddress) async -> Bool {
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.trustRoots = .certificates([])
+        configuration.applicationProtocols = ["h2", "http/1.1"]
+        guard let context = try? NIOSSLContext(configuration: configuration),
+            let channel = try? await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connectTimeout(.milliseconds(500)).connect(host: address.host, port: address.port).get()
+        else { return false }
+        defer { channel.close(promise: nil) }
+        let answer = channel.eventLoop.makePromise(of: Bool.self)
+        channel.eventLoop.scheduleTask(in: TimeAmount(patience)) { answer.succeed(false) }
+        channel.closeFuture.whenComplete { _ in answer.succeed(false) }
+        channel.eventLoop.execute {
+            let verify: NIOSSLCustomVerificationCallback = { _, verdict in
+                answer.succeed(true)
+                verdict.succeed(.failed)
+            }
+            try? channel.pipeline.syncOperations.addHandler(
+                NIOSSLClientHandler(context: context, serverHostname: nil, customVerificationCallback: verify))
+        }
+        return (try? await answer.futureResult.get()) ?? false
     }
 
     /// Why a connection to an address failed, in a few words.

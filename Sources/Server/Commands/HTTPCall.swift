@@ -3,6 +3,8 @@ import AsyncHTTPClient
 import Foundation
 import NIOCore
 import NIOHTTP1
+import NIOSSL
+import StrataClient
 
 struct HTTPCall {
     static let connectTimeout = TimeAmount.seconds(3)
@@ -11,9 +13,11 @@ struct HTTPCall {
     static let answerBytesMax = 16 * 1024 * 1024
 
     let address: ListenAddress
+    private let options: ClientOptions
 
-    init(endpoint: String) throws(CommandError) {
+    init(endpoint: String, security: SecurityOptions? = nil) throws(CommandError) {
         address = try ListenAddress(parsing: endpoint)
+        options = try security?.clientOptions() ?? ClientOptions()
     }
 
     /// - Throws: `CommandError` with the server's own sentence when it refuses.
@@ -21,16 +25,27 @@ struct HTTPCall {
         let (status, content): (HTTPResponseStatus, Data)
         do {
             (status, content) = try await exchange(method, path, body)
-        } catch is HTTPParserError {
-            throw CommandError.failed("what answers at \(address) is not a node's HTTP listener")
+        } catch let error as ClientError {
+            throw CommandError.usage(error.description)
         } catch {
+            if let refusal = ClientError.tlsRefusal(error, by: "\(address)") {
+                throw CommandError.failed(refusal.description)
+            }
+            let isLate = [.deadlineExceeded, .readTimeout, .connectTimeout].contains(error as? HTTPClientError)
+            if options.tls == nil, !isLate, !(error is NIOConnectionError), await EndpointProbe.needsTLS(address) {
+                throw CommandError.needsTLS(address)
+            }
+            if error is HTTPParserError {
+                throw CommandError.failed("what answers at \(address) is not a node's HTTP listener")
+            }
             throw CommandError.failed(
                 "no answer from \(address) (\(EndpointProbe.reason(error, at: address))); "
                     + "check that a node's --http is there, or give another with --endpoint")
         }
-        guard status == .ok else {
+        guard (200..<300).contains(status.code) else {
             let problem = try? JSONDecoder().decode(ChangeAnswer.self, from: content)
-            throw CommandError.failed(problem?.error ?? "\(address) answered with status \(status.code)")
+            let text = problem?.error ?? "\(address) answered with status \(status.code)"
+            throw CommandError.failed(status == .unauthorized ? "\(text); \(SecurityOptions.credentialsAdvice)" : text)
         }
         do {
             return try JSONDecoder().decode(Answer.self, from: content)
@@ -41,14 +56,20 @@ struct HTTPCall {
 
     private func exchange(_ method: String, _ path: String, _ body: Data?) async throws -> (HTTPResponseStatus, Data) {
         let path = path.addingPercentEncoding(withAllowedCharacters: .urlPathAllowed) ?? path
-        var request = HTTPClientRequest(url: "http://\(address)\(path)")
+        var request = HTTPClientRequest(url: "\(options.tls == nil ? "http" : "https")://\(address)\(path)")
         request.method = HTTPMethod(rawValue: method)
+        if let credentials = options.credentials {
+            try credentials.checkSending(to: address.host, isEncrypted: options.tls != nil)
+            request.headers.add(name: "Authorization", value: credentials.authorization)
+        }
         if let body {
             request.headers.add(name: "Content-Type", value: "application/json")
             request.body = .bytes(ByteBuffer(bytes: body))
         }
         var configuration = HTTPClient.Configuration(
             timeout: .init(connect: Self.connectTimeout, read: Self.answerTimeout))
+        configuration.tlsConfiguration = options.tls?.configuration
+        configuration.httpVersion = .http1Only
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
             let response = try await client.execute(request, timeout: Self.answerTimeout)

@@ -13,14 +13,16 @@ struct DoctorCommand: AsyncParsableCommand {
             """)
 
     @OptionGroup(title: "Options of a node") var node: NodeOptions
+    @OptionGroup(title: "Security of the calls to peers") var security: SecurityOptions
 
     func run() async throws {
         let configuration = try node.sources().effective().configuration()
+        let options = try security.clientOptions()
         var findings = [
             MachineChecks.openFiles(), MachineChecks.memory(), MachineChecks.ioUring(),
             MachineChecks.space(in: configuration.data), MachineChecks.syncLatency(in: configuration.data),
         ]
-        findings += await NetworkChecks(configuration: configuration).run()
+        findings += await NetworkChecks(configuration: configuration, options: options).run()
         var table = TextTable(["CHECK", "FOUND", "VERDICT", "WHAT TO DO"])
         for finding in findings {
             table.add([finding.check, finding.found, finding.verdict.rawValue, finding.remedy ?? ""])

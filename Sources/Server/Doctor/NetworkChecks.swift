@@ -11,6 +11,8 @@ struct NetworkChecks {
     private static let patience = Duration.seconds(2)
 
     let configuration: ServerConfiguration
+    /// TLS and credentials for the calls to peers.
+    var options = ClientOptions()
 
     func run() async -> [DoctorFinding] {
         var findings: [DoctorFinding] = []
@@ -60,12 +62,25 @@ struct NetworkChecks {
 
     private func clock(of peer: ListenAddress) async -> DoctorFinding {
         let check = "clock of \(peer)"
-        guard let client = try? StrataClient(endpoints: ["\(peer)"]) else {
-            return DoctorFinding(check: check, found: "is no address", verdict: .bad, remedy: "mend --peers")
+        let client: StrataClient
+        do {
+            client = try StrataClient(endpoints: ["\(peer)"], options: options)
+        } catch {
+            return DoctorFinding(check: check, found: "can't be asked", verdict: .bad, remedy: "\(error)")
         }
         defer { Task.detached { await client.close() } }
         let before = Date()
-        guard let details = try? await client.describeNode(at: "\(peer)", within: Self.patience) else {
+        let details: NodeDetails
+        do {
+            details = try await client.describeNode(at: "\(peer)", within: Self.patience)
+        } catch let error as ClientError where error.isRefusal {
+            let remedy = CommandError(error, endpoints: ["\(peer)"]).description
+            return DoctorFinding(check: check, found: "can't be asked", verdict: .poor, remedy: remedy)
+        } catch {
+            if options.tls == nil, await EndpointProbe.needsTLS(peer) {
+                return DoctorFinding(
+                    check: check, found: "can't be asked", verdict: .poor, remedy: "\(CommandError.needsTLS(peer))")
+            }
             return DoctorFinding(
                 check: check, found: "no node answers there", verdict: .poor,
                 remedy: "start it and ask again, or open the port between the machines")
