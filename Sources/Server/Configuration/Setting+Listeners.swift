@@ -1,0 +1,60 @@
+// The settings that all listeners share: TLS, the limits of connections, and whether a node without security may listen
+// beyond loopback. Leaving one of them out must never open a node to the network.
+import ArgumentParser
+
+extension Setting {
+    static let tlsCertificate = Setting(
+        "tls", "certificate", kind: .text, standard: "none: no TLS",
+        help: "PEM file with the node's certificate (OU=strata-node, CN=its name); read again when it changes.")
+    static let tlsKey = Setting(
+        "tls", "key", kind: .text, standard: "none", help: "PEM file with the private key of the node's certificate.")
+    static let tlsAuthority = Setting(
+        "tls", "authority", kind: .text, standard: "none",
+        help: "PEM file with the authorities that sign the certificates of nodes and users.")
+    static let tlsMode = Setting(
+        "tls", "mode", kind: .word(TLSMode.allCases.map(\.rawValue)), standard: "require, with a certificate",
+        help: "For moving a cluster to TLS: allow also accepts plain text and dials peers without TLS; prefer dials "
+            + "them with TLS; require speaks TLS only.")
+    static let insecureListen = Setting(
+        "insecure", "listen", kind: .flag, standard: "false",
+        help: "Listen beyond loopback although TLS or credentials are not required: anybody there owns the cluster.")
+    static let limitConnections = Setting(
+        "limit", "connections", kind: .number(0...10_000_000, unit: "connections"),
+        standard: "\(ConnectionLimits().connectionsMax)",
+        help: "Open connections of clients on all listeners together; 0: no limit.")
+    static let limitClientConnections = Setting(
+        "limit", "client", "connections", kind: .number(0...10_000_000, unit: "connections"), standard: "0",
+        help: "Open connections from one IP address; 0: no limit.")
+
+    static let ofListeners = [
+        tlsCertificate, tlsKey, tlsAuthority, tlsMode, insecureListen, limitConnections, limitClientConnections,
+    ]
+}
+
+/// The flags of ``Setting/ofListeners``.
+struct ListenerOptions: ParsableArguments {
+    @Option(help: Setting.tlsCertificate.flagHelp) var tlsCertificate: String?
+    @Option(help: Setting.tlsKey.flagHelp) var tlsKey: String?
+    @Option(help: Setting.tlsAuthority.flagHelp) var tlsAuthority: String?
+    @Option(help: Setting.tlsMode.flagHelp) var tlsMode: String?
+    @Flag(help: Setting.insecureListen.flagHelp) var insecureListen = false
+    @Option(help: Setting.limitConnections.flagHelp) var limitConnections: String?
+    @Option(help: Setting.limitClientConnections.flagHelp) var limitClientConnections: String?
+
+    var given: [(Setting, String?)] {
+        [
+            (.tlsCertificate, tlsCertificate), (.tlsKey, tlsKey), (.tlsAuthority, tlsAuthority), (.tlsMode, tlsMode),
+            (.insecureListen, insecureListen ? "true" : nil), (.limitConnections, limitConnections),
+            (.limitClientConnections, limitClientConnections),
+        ]
+    }
+}
+
+extension ConnectionLimits {
+    /// - Parameter text: the checked value of a setting.
+    init(_ text: (Setting) throws -> String?) rethrows {
+        self.init()
+        if let count = try text(.limitConnections).flatMap({ Int($0) }) { connectionsMax = count }
+        if let count = try text(.limitClientConnections).flatMap({ Int($0) }) { clientConnectionsMax = count }
+    }
+}

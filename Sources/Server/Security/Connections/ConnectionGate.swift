@@ -1,0 +1,133 @@
+// Every listener hands its new connections to the node's one gate, which limits them and puts TLS in front of them:
+//
+//   socket - SocketGuard - NIOSSLServerHandler (from the first byte on) - HandshakeBarrier - the front end
+//
+// A node without certificates only counts, and adds no handler to the connections that it admits. The gate must never
+// refuse a connection by throwing: the gRPC and HTTP libraries have built its async channel by then, and one that is
+// dropped unused ends the process. It closes the connection as soon as it is active instead.
+import GRPCCore
+import NIOCore
+import Synchronization
+import Telemetry
+
+/// Accepts the connections of all listeners, and finds the connection of a request.
+final class ConnectionGate: Sendable {
+    /// Both ends of a connection, as gRPC's `ServerContext` writes them.
+    private struct Ends: Hashable {
+        let remote: String
+        let local: String
+    }
+
+    private struct Index {
+        var byChannel: [ObjectIdentifier: AcceptedConnection] = [:]
+        var byEnds: [Ends: AcceptedConnection] = [:]
+    }
+
+    /// Nil without TLS.
+    let certificates: NodeCertificates?
+    /// Whether a connection is a stranger until it is marked as authenticated.
+    let isSecured: Bool
+
+    private let newest = Atomic<UInt64>(0)
+    /// Requests read it. It has its own lock, so that they never wait for the table during a flood.
+    private let index = Mutex(Index())
+    private let table: Mutex<ConnectionTable>
+    private let drops = Mutex<[ConnectionDrop: Int]>([:])
+
+    init(certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits()) {
+        self.certificates = certificates
+        self.isSecured = isSecured && certificates?.mode == .require
+        table = Mutex(ConnectionTable(limits: limits))
+    }
+
+    /// Puts the gate's handlers first in a connection's pipeline. Call it on the connection's event loop before
+    /// anything is read, and put nothing before them afterwards.
+    /// - Throws: only when the channel is closed.
+    @discardableResult
+    func accept(_ channel: any Channel, on listener: Advertised.Listener) throws -> AcceptedConnection {
+        let connection = AcceptedConnection(
+            channel, id: newest.wrappingAdd(1, ordering: .relaxed).newValue, listener: listener,
+            awaitsAuthentication: isSecured)
+        let key = ObjectIdentifier(channel)
+        var ends: Ends?
+        if listener == .grpc, let remote = Self.name(channel.remoteAddress), let local = Self.name(channel.localAddress) {
+            ends = Ends(remote: remote, local: local)
+        }
+        index.withLock { [ends] index in
+            index.byChannel[key] = connection
+            if let ends { index.byEnds[ends] = connection }
+        }
+        // Where TLS is required the limits apply after the handshake, which tells peers from clients.
+        let isRefused = certificates?.mode != .require && !admit(connection)
+        connection.whenClosed { [self, ends] in
+            index.withLock { index in
+                index.byChannel[key] = nil
+                if let ends, index.byEnds[ends] === connection { index.byEnds[ends] = nil }
+            }
+            table.withLock { $0.remove(connection) }
+        }
+        guard isRefused || certificates != nil else { return connection }
+        let barrier = HandshakeBarrier(connection, gate: self, isRefused: isRefused)
+        try channel.pipeline.syncOperations.addHandler(barrier, position: .first)
+        if let certificates, !isRefused {
+            try channel.pipeline.syncOperations.addHandler(
+                SocketGuard(connection, gate: self, certificates: certificates, barrier: barrier), position: .first)
+        }
+        return connection
+    }
+
+    /// Nil when the connection is closed.
+    func connection(of channel: any Channel) -> AcceptedConnection? {
+        let key = ObjectIdentifier(channel)
+        return index.withLock { $0.byChannel[key] }
+    }
+
+    /// The connection of a gRPC call; nil when it is closed.
+    func connection(of context: ServerContext) -> AcceptedConnection? {
+        let ends = Ends(remote: context.remotePeer, local: context.localPeer)
+        return index.withLock { $0.byEnds[ends] }
+    }
+
+    private static func name(_ address: SocketAddress?) -> String? {
+        switch address {
+        case .v4(let ip): "ipv4:\(ip.host):\(address?.port ?? 0)"
+        case .v6(let ip): "ipv6:[\(ip.host)]:\(address?.port ?? 0)"
+        default: nil
+        }
+    }
+
+    func write(to text: inout PrometheusText) {
+        text.family("strata_connections_strangers", .gauge, "Connections that still owe a handshake or credentials.")
+        text.sample("strata_connections_strangers", [], Double(table.withLock { $0.strangerCount }))
+        text.family("strata_connections_dropped_total", .counter, "Connections that the node has ended, by reason.")
+        for reason in ConnectionDrop.allCases {
+            text.sample("strata_connections_dropped_total", [("reason", reason.rawValue)], Double(dropped(for: reason)))
+        }
+        certificates?.write(to: &text)
+    }
+
+    func dropped(for reason: ConnectionDrop) -> Int { drops.withLock { $0[reason] ?? 0 } }
+}
+
+// MARK: - For the gate's handlers
+
+extension ConnectionGate {
+    /// Counts a connection against the limits; false when there is no room. Peers always have room.
+    func admit(_ connection: AcceptedConnection) -> Bool {
+        if connection.listener == .peers { return true }
+        if connection.listener == .grpc, case .node = connection.certificate { return true }
+        let (isAdmitted, victim) = table.withLock { $0.admit(connection) }
+        victim?.evict()
+        return isAdmitted
+    }
+
+    func addStranger(_ connection: AcceptedConnection, hasSpoken: Bool) {
+        table.withLock { $0.addStranger(connection, hasSpoken: hasSpoken) }?.evict()
+    }
+
+    func allowLongHead(_ connection: AcceptedConnection) -> Bool { table.withLock { $0.allowLongHead(connection) } }
+
+    func trust(_ connection: AcceptedConnection) { table.withLock { $0.trust(connection) } }
+
+    func count(_ reason: ConnectionDrop) { drops.withLock { $0[reason, default: 0] += 1 } }
+}

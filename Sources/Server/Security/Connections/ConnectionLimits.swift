@@ -1,0 +1,51 @@
+// The bounds of accepted connections. A stranger is a connection that has not proved anything yet: its TLS handshake is
+// not done, or the node is secured and has seen no good credentials on it. Strangers have bounds of their own, because
+// they must never use up the room of clients and peers.
+import NIOCore
+
+/// Limits of all listeners of a node together.
+struct ConnectionLimits: Hashable, Sendable {
+    /// How long a connection may be a stranger.
+    static let strangerTimeMax = TimeAmount.seconds(10)
+    /// After so many bytes of a stranger, with its handshake, the node stops reading. It holds the first whole TLS record.
+    static let strangerBytesMax = 32 * 1024
+    /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may stand at its end.
+    static let longHeadsMax = 32
+    /// While answers wait for a client, it must read ``readerBytesMin`` in each such period.
+    static let readerPeriod = TimeAmount.seconds(30)
+    static let readerBytesMin = 32 * 1024
+    /// How long a client may take to send one request.
+    static let requestTimeMax = TimeAmount.seconds(120)
+
+    /// Connections of clients; 0: no limit.
+    var connectionsMax = 30_000
+    /// The same from one IP address.
+    var clientConnectionsMax = 0
+    /// Strangers that have sent nothing, and so have no TLS state.
+    var silentStrangersMax = 2048
+    var speakingStrangersMax = 1024
+
+    /// These limits, with a quarter of the process's descriptors at most for strangers.
+    func within(descriptors: UInt64) -> ConnectionLimits {
+        var limits = self
+        let share = max(1, Int(clamping: descriptors / 8))
+        limits.silentStrangersMax = min(silentStrangersMax, share)
+        limits.speakingStrangersMax = min(speakingStrangersMax, share)
+        return limits
+    }
+}
+
+/// Why the node has ended a connection; a label of `strata_connections_dropped_total`.
+enum ConnectionDrop: String, CaseIterable, Sendable {
+    /// There are too many connections, in all or from its address.
+    case limit
+    /// It was a stranger, and a newer connection needed its place.
+    case evicted
+    /// It was a stranger for too long.
+    case deadline
+    /// It spoke plain text where TLS is required.
+    case plaintext
+    /// Its TLS handshake failed.
+    case handshake
+    case slowReader = "slow_reader"
+}
