@@ -7,10 +7,12 @@ import KeyValue
 import Logging
 import NIOCore
 
-/// What a request comes with besides itself: the way to its connection.
+/// What a request comes with besides itself: the way to its connection, and its caller.
 struct HTTPRequestContext: RequestContext {
     var coreContext: CoreRequestContextStorage
     let channel: any Channel
+    /// Set by ``HTTPRouteTable`` before a handler runs.
+    var caller = Caller.stranger
 
     init(source: ApplicationRequestContextSource) {
         coreContext = CoreRequestContextStorage(source: source)
@@ -33,6 +35,7 @@ struct HTTPBody {
         of request: Request, _ context: HTTPRequestContext, known: [String], example: String
     ) async throws {
         let body = try await Self.bytes(of: request, context)
+        context.caller.count(bytes: body.readableBytes)
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
             do throws(JSONFailure) {
                 return .success(try JSONReader.read(bytes))

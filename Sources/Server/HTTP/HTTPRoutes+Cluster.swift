@@ -44,11 +44,17 @@ extension HTTPRoutes {
         let cluster = try administration()
         let body = try await HTTPBody(
             of: request, context, known: ["name", "role"], example: #"{"name":"node4","role":"voter"}"#)
-        return try await declare(MemberRequest(name: try body.required("name"), role: try body.word("role")), cluster)
+        let member = MemberRequest(name: try body.required("name"), role: try body.word("role"))
+        return try await context.caller.audited("member.add", "node:" + member.name, detail: member.role ?? "voter") {
+            try await declare(member, cluster)
+        }
     }
 
     func removeMember(_ context: HTTPRequestContext) async throws -> Response {
-        try await change(.remove(name: try context.parameters.require("name")), try administration())
+        let name = try context.parameters.require("name")
+        return try await context.caller.audited("member.remove", "node:" + name) {
+            try await change(.remove(name: name), try administration())
+        }
     }
 
     func transferLeadership(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -63,7 +69,10 @@ extension HTTPRoutes {
             }
             return group
         }
-        let count = try await pending.run(.read) { cluster.transfer(group: group, to: target, completion: $0) }.get()
+        let groups = group?.description ?? "all groups"
+        let count = try await context.caller.audited("leader.transfer", "node:" + target, detail: groups) {
+            try await pending.run(.read) { cluster.transfer(group: group, to: target, completion: $0) }.get()
+        }
         return try document(ChangeAnswer(success: true, transfers: count))
     }
 

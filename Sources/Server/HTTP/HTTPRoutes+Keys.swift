@@ -3,6 +3,7 @@
 // for long ones: a query has a limit (HTTPConnectionHandler.headFieldBytesMax), a body takes every legal key. Values
 // likewise: `value` or `valueBase64`. `/get` takes `consistency=lease` or `stale` too, the latter with
 // `maxStaleness=<ms>`.
+import AccessControl
 import Cluster
 import HTTPTypes
 import Hummingbird
@@ -49,6 +50,7 @@ extension HTTPRoutes {
             consistency = try body.word("consistency") ?? consistency
             staleness = try body.number("maxStaleness", UInt32.self).map(String.init) ?? staleness
         }
+        try context.caller.require(.read, .key(key ?? []))
         return try await get(key ?? [], try Self.consistency(consistency, staleness))
     }
 
@@ -84,10 +86,10 @@ extension HTTPRoutes {
             example: #"{"key":"name","value":"x"}"#)
         let key = try key(in: body)
         guard let value = try body.bytes("value") else { throw body.missing("value") }
-        return try await write(.put(key: key, value: value), try body.session())
+        return try await write(.put(key: key, value: value), try body.session(), context.caller)
     }
 
-    func put(_ request: Request) async throws -> Response {
+    func put(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let parameters = try query(request, known: Self.keyNames + ["val"] + Self.sessionNames)
         let example = "write /put?key=hello&val=world"
         guard let key = try key(in: parameters) else {
@@ -96,15 +98,18 @@ extension HTTPRoutes {
         guard let value = parameters.first("val") else {
             throw HTTPProblem.badRequest("the parameter 'val' is missing; \(example)")
         }
-        return try await write(.put(key: key, value: value), try session(parameters))
+        return try await write(.put(key: key, value: value), try session(parameters), context.caller)
     }
 
     func delete(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let parameters = try query(request, known: Self.keyNames + Self.sessionNames)
-        if let key = try key(in: parameters) { return try await write(.delete(key: key), try session(parameters)) }
+        if let key = try key(in: parameters) {
+            return try await write(.delete(key: key), try session(parameters), context.caller)
+        }
         let body = try await HTTPBody(
             of: request, context, known: Self.keyNames + Self.sessionNames, example: #"{"key":"name"}"#)
-        return try await write(.delete(key: try key(in: body)), try body.session() ?? session(parameters))
+        return try await write(
+            .delete(key: try key(in: body)), try body.session() ?? session(parameters), context.caller)
     }
 
     func increment(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -115,7 +120,7 @@ extension HTTPRoutes {
                 example: #"{"key":"visits","by":1}"#)
             return try await increment(
                 try self.key(in: body), by: try body.number("by", Int64.self) ?? 1,
-                try body.session() ?? session(parameters))
+                try body.session() ?? session(parameters), context.caller)
         }
         var by: Int64 = 1
         if let text = word("by", in: parameters) {
@@ -124,10 +129,13 @@ extension HTTPRoutes {
             }
             by = number
         }
-        return try await increment(key, by: by, try session(parameters))
+        return try await increment(key, by: by, try session(parameters), context.caller)
     }
 
-    private func increment(_ key: [UInt8], by: Int64, _ session: WriteSequence?) async throws -> Response {
+    private func increment(_ key: [UInt8], by: Int64, _ session: WriteSequence?, _ caller: Caller) async throws
+        -> Response
+    {
+        try caller.require(.write, .key(key))
         let bits = try await pending.run(.write) {
             store.write(.increment(key: key, by: by), session: session, completion: $0)
         }.get()
@@ -137,7 +145,8 @@ extension HTTPRoutes {
         return .json(.ok, body.finished())
     }
 
-    private func write(_ write: KeyValueWrite, _ session: WriteSequence?) async throws -> Response {
+    private func write(_ write: KeyValueWrite, _ session: WriteSequence?, _ caller: Caller) async throws -> Response {
+        try caller.require(write)
         let index = try await pending.run(.write) { store.write(write, session: session, completion: $0) }.get()
         var body = JSONText()
         body.write("success", true)

@@ -35,7 +35,7 @@ extension HTTPRoutes {
         ).checked()
     }
 
-    func openSession(_ request: Request) async throws -> Response {
+    func openSession(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         _ = try query(request, known: [])
         let client = try await pending.run(.write) { store.openSession(completion: $0) }.get()
         var body = JSONText()
@@ -44,7 +44,7 @@ extension HTTPRoutes {
         return .json(.ok, body.finished())
     }
 
-    func closeSession(_ request: Request) async throws -> Response {
+    func closeSession(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         guard let client = try number("client", in: try query(request, known: ["client"])) else {
             throw HTTPProblem.badRequest("the parameter 'client' is missing; write /session?client=17")
         }

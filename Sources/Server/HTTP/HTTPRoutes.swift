@@ -33,6 +33,7 @@ struct HTTPRoutes: Sendable {
     let metrics: @Sendable () -> String
     let pending: PendingRequests
     let operations: HTTPOperations
+    let authenticator: Authenticator
     /// Where clients reach this node, by listener.
     let addresses: [(listener: String, address: String)]
 
@@ -40,7 +41,7 @@ struct HTTPRoutes: Sendable {
         store: any KeyValueService, node: any NodeStatusService, hashes: any StateHashService,
         cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         metrics: @escaping @Sendable () -> String,
-        pending: PendingRequests, operations: HTTPOperations = HTTPOperations(),
+        pending: PendingRequests, operations: HTTPOperations = HTTPOperations(), authenticator: Authenticator = .off,
         addresses: [(listener: String, address: String)] = []
     ) {
         self.addresses = addresses
@@ -50,6 +51,7 @@ struct HTTPRoutes: Sendable {
         self.cluster = cluster
         self.metrics = metrics
         self.pending = pending
+        self.authenticator = authenticator
         self.operations = operations
     }
 }
@@ -103,11 +105,14 @@ extension HTTPRoutes {
         return .json(.ok, body.finished())
     }
 
-    func health() -> Response {
+    /// The reason names nodes and groups, so only a caller who may read the cluster gets it.
+    func health(_ request: Request, _ context: HTTPRequestContext) async -> Response {
         let status = node.status()
         var body = JSONText()
         body.write("status", status.isHealthy ? "ok" : "unavailable")
-        if !status.isHealthy { body.write("error", status.problem ?? "the node knows no leader; try again") }
+        if !status.isHealthy, await authenticator.mayReadCluster(request, context) {
+            body.write("error", status.problem ?? "the node knows no leader; try again")
+        }
         return .json(status.isHealthy ? .ok : .serviceUnavailable, body.finished())
     }
 

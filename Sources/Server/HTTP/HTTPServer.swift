@@ -22,6 +22,7 @@ struct HTTPServer: Service {
 
     /// - Parameters:
     ///   - diagnostics: told when connections can't be accepted.
+    ///   - routes: each adds the routes of another part of the server.
     ///   - requests: counts what clients do.
     ///   - addresses: where clients reach this node, for `/status`.
     ///   - metrics: makes the text of `/metrics`; called on Swift's thread pool.
@@ -30,6 +31,7 @@ struct HTTPServer: Service {
         address: ListenAddress, store: any KeyValueService, node: any NodeStatusService,
         hashes: any StateHashService, cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         pending: PendingRequests, group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
+        authenticator: Authenticator = .off, routes: [(HTTPRouteTable) -> Void] = [],
         requests: RequestMetrics = RequestMetrics(), addresses: [(listener: String, address: String)] = [],
         metrics: @escaping @Sendable () -> String,
         onListening: @escaping @Sendable (Int) async -> Void = { _ in }
@@ -41,8 +43,8 @@ struct HTTPServer: Service {
         application = Application(
             responder: HTTPRoutes(
                 store: store, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
-                operations: HTTPOperations(requests), addresses: addresses
-            ).responder(),
+                operations: HTTPOperations(requests), authenticator: authenticator, addresses: addresses
+            ).responder { table in for add in routes { add(table) } },
             server: HTTPServerBuilder { HTTPConnections(responder: $0, metrics: requests.http) },
             configuration: configuration,
             onServerRunning: { channel in

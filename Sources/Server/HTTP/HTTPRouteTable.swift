@@ -1,0 +1,104 @@
+// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. A request
+// with a method that its path does not take is told which it takes, by 405 and `Allow`. A stranger must never learn
+// which paths exist.
+import AccessControl
+import Base
+import Cluster
+import HTTPTypes
+import Hummingbird
+
+/// Who may use a route.
+enum HTTPAccess: Sendable {
+    /// A static page: anybody, also by a link from another site.
+    case page
+    /// Anybody. Credentials are not looked at, so the caller may be a stranger.
+    case anybody
+    /// Any caller who has authenticated. The handler checks or filters by `context.caller`.
+    case authenticated
+    /// A caller who may do this with some resource of a kind. The handler checks the one that the request names.
+    case someOf(Action, Permission.Kind)
+    case permission(Action, Resource)
+    case administrator
+}
+
+/// The routes of the HTTP front end while they are collected.
+struct HTTPRouteTable {
+    /// Methods of one path, who may use them, and their handler.
+    typealias Route = (methods: [HTTPRequest.Method], access: HTTPAccess, answer: HTTPRoutes.Answer)
+
+    /// Methods that HTTP defines (RFC 9110, RFC 5789): a path that does not take one of them says so.
+    static let methods: [HTTPRequest.Method] = [
+        .get, .head, .post, .put, .delete, .patch, .options, .trace, .connect,
+    ]
+
+    /// What routes are counted as.
+    let operations: HTTPOperations
+    private let authenticator: Authenticator
+    private let router = Router(context: HTTPRequestContext.self)
+
+    init(operations: HTTPOperations, authenticator: Authenticator) {
+        self.operations = operations
+        self.authenticator = authenticator
+    }
+
+    /// Adds all routes of a path. A handler may throw `HTTPProblem`, `RequestError` or `AccessRefusal`.
+    func add(_ path: RouterPath, _ operation: OperationMetrics, _ routes: [Route]) {
+        for route in routes {
+            for method in route.methods {
+                router.on(path, method: method) { [authenticator] request, context in
+                    try await operation.observe(request) {
+                        var context = context
+                        context.caller = try await authenticator.admit(request, context, to: route.access)
+                        do {
+                            let response = try await route.answer(request, context)
+                            if route.access.isLimited { context.caller.count(bytes: response.body.contentLength ?? 0) }
+                            return response
+                        } catch let error as RequestError {
+                            throw HTTPProblem(error)
+                        }
+                    }
+                }
+            }
+        }
+        let allowed = routes.flatMap(\.methods)
+        let names = allowed.map(\.rawValue).joined(separator: ", ")
+        for method in Self.methods where !allowed.contains(method) {
+            router.on(path, method: method) { [operations, authenticator] request, context -> Response in
+                operations.unknown.record(since: MonotonicClock.now(), .rejected)
+                _ = try await authenticator.admit(request, context, to: .authenticated)
+                throw HTTPProblem(
+                    status: .methodNotAllowed,
+                    sentence: "\(request.uri.path) does not take \(request.method); use \(names)",
+                    headers: [.allow: names])
+            }
+        }
+    }
+
+    func responder() -> RouterResponder<HTTPRequestContext> {
+        // The router puts what is added after the routes in front of its answer to unknown requests only.
+        router.add(middleware: UnknownRequest(operation: operations.unknown, authenticator: authenticator))
+        return router.buildResponder()
+    }
+}
+
+/// Answers what the router has no route for.
+private struct UnknownRequest: RouterMiddleware {
+    typealias Context = HTTPRequestContext
+
+    let operation: OperationMetrics
+    let authenticator: Authenticator
+
+    func handle(
+        _ request: Request, context: HTTPRequestContext, next: (Request, HTTPRequestContext) async throws -> Response
+    ) async throws -> Response {
+        operation.record(since: MonotonicClock.now(), .rejected)
+        _ = try await authenticator.admit(request, context, to: .authenticated)
+        guard HTTPRouteTable.methods.contains(request.method) else {
+            throw HTTPProblem(status: .notImplemented, sentence: "this server knows no method \(request.method)")
+        }
+        throw HTTPProblem(
+            status: .notFound,
+            sentence: "there is nothing at this path; try /get, /set, /put, /delete, /increment, /session, /status, "
+                + "/health, /healthz, /readyz, /metrics, /hash, /cluster, /cluster/members or /cluster/transfer")
+    }
+}

@@ -1,0 +1,171 @@
+// Who makes a request, and what they may do. Each question is answered from the table as it is now, so a removed user,
+// a changed password or a revoked token ends the rights of open connections and running streams too. A caller must
+// never keep a right that the table has taken away.
+import AccessControl
+import Synchronization
+
+/// The sender of a request, or of all requests of a connection or a stream.
+final class Caller: Sendable {
+    /// What a user has signed in with.
+    enum Proof: Sendable {
+        case password(PasswordHash)
+        case token(User.Token)
+        case certificate
+    }
+
+    /// The kinds of callers.
+    enum Identity: Sendable {
+        /// May do nothing.
+        case stranger
+        /// May do everything, because the node does not require authentication.
+        case anyone
+        /// Another member of the cluster. It has no permissions.
+        case node
+        case user(name: String, id: UInt64, Proof)
+    }
+
+    /// Stands for every caller of a node that checks, limits and records nothing.
+    static let unchecked = Caller(.anyone, RequestOrigin(listener: .grpc), .off)
+    /// Stands for a caller who has not been identified.
+    static let stranger = Caller(.stranger, RequestOrigin(listener: .http), .off)
+
+    let identity: Identity
+    let origin: RequestOrigin
+    let authenticator: Authenticator
+    /// Valid while the table has this version. The grants are nil if the proof no longer holds.
+    private let cached = Mutex<(version: UInt64, grants: Grants?)>((0, nil))
+
+    init(_ identity: Identity, _ origin: RequestOrigin, _ authenticator: Authenticator) {
+        self.identity = identity
+        self.origin = origin
+        self.authenticator = authenticator
+    }
+
+    /// The user's name; nil if the caller is no user.
+    var user: String? { if case .user(let name, _, _) = identity { name } else { nil } }
+    /// The client's IP address and port.
+    var address: String { origin.address }
+    /// What the caller may do now.
+    var grants: Grants { (try? currentGrants()) ?? .nothing }
+
+    private func currentGrants() throws(AccessRefusal) -> Grants {
+        switch identity {
+        case .stranger: throw .noCredentials
+        case .anyone: return .all
+        case .node: return .nothing
+        case .user(let name, let id, let proof):
+            guard let table = authenticator.table() else { throw .usersUnknown }
+            if case .token(let token) = proof, token.isExpired(atSeconds: authenticator.clock.seconds()) {
+                throw .wrongCredentials
+            }
+            let grants = cached.withLock { cached in
+                if cached.version != table.version {
+                    let holds = table.user(named: name).map { $0.id == id && Self.holds(proof, for: $0) } ?? false
+                    cached = (table.version, holds ? table.grants(of: name) : nil)
+                }
+                return cached.grants
+            }
+            guard let grants else { throw .wrongCredentials }
+            return grants
+        }
+    }
+
+    /// Both sides come from the table, so the time that `==` takes tells a client nothing.
+    private static func holds(_ proof: Proof, for user: User) -> Bool {
+        switch proof {
+        case .password(let hash): user.password == hash
+        case .token(let token): user.tokens.contains(token)
+        case .certificate: true
+        }
+    }
+
+    // MARK: Permissions
+
+    /// Whether the caller may do this now. Nothing is recorded.
+    func allows(_ action: Action, _ resource: Resource) -> Bool { grants.allows(action, resource) }
+
+    /// Throws, and records the attempt, unless the caller may do this.
+    func require(_ action: Action, _ resource: Resource) throws(AccessRefusal) {
+        try require(action, resource.auditName) { $0.allows(action, resource) }
+    }
+
+    /// Throws unless the caller may do this with at least one resource of a kind.
+    func require(_ action: Action, some kind: Permission.Kind) throws(AccessRefusal) {
+        try require(action, kind.name) { $0.allowsSome(action, kind) }
+    }
+
+    /// Throws unless the caller has the role `admin`.
+    func requireAdministrator() throws(AccessRefusal) {
+        try require(.manage, "* (the role admin)") { $0.isAdministrator }
+    }
+
+    /// Throws unless the caller's credentials still hold.
+    func requireAuthenticated() throws(AccessRefusal) { try require(.read, "") { _ in true } }
+
+    private func require(
+        _ action: Action, _ resource: @autoclosure () -> String, where isAllowed: (Grants) -> Bool
+    ) throws(AccessRefusal) {
+        if case .anyone = identity { return }
+        let grants: Grants
+        do {
+            grants = try currentGrants()
+        } catch {
+            throw refuse(error, "authenticate", resource())
+        }
+        if isAllowed(grants) { return }
+        let sentence =
+            "\(user.map { "user " + $0 } ?? "a node") lacks the permission \(action.name):\(resource()); "
+            + "ask an administrator for it"
+        throw refuse(AccessRefusal(.denied, sentence), action.name, resource())
+    }
+
+    // MARK: Rates
+
+    /// Counts a request, or throws because a rate is reached.
+    /// - Parameter isUrgent: only the limits of the client and of the user apply.
+    func admit(bytes: Int = 0, isUrgent: Bool = false) throws(AccessRefusal) {
+        let limits = authenticator.limits
+        guard limits.hasRates,
+            let refusal = limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent)
+        else { return }
+        throw refuse(refusal, "request", "")
+    }
+
+    /// Counts more bytes of an admitted request, or those of its answer. Later requests pay for them.
+    func count(bytes: Int) {
+        guard authenticator.limits.countsBytes else { return }
+        if case .stranger = identity { return }
+        authenticator.limits.count(bytes: bytes, host: origin.host, user: user)
+    }
+
+    // MARK: The audit log
+
+    /// Counts and records a refused attempt, and returns the refusal.
+    func refuse(_ refusal: AccessRefusal, _ action: String, _ resource: String) -> AccessRefusal {
+        authenticator.refuse(refusal, origin, user: user, action: action, resource: resource)
+    }
+
+    /// Records an administrative change. No argument may hold a secret.
+    /// - Parameters:
+    ///   - action: such as `user.add`.
+    ///   - resource: such as `user:ada`.
+    func record(_ action: String, _ resource: String, _ outcome: AuditEvent.Outcome, detail: String = "") {
+        authenticator.audit?.record(
+            change: AuditEvent(origin, user: user, action: action, resource: resource, outcome.rawValue, detail: detail)
+        )
+    }
+
+    /// Makes an administrative change, and records it with its outcome.
+    func audited<Value>(
+        _ action: String, _ resource: String, detail: String = "", _ change: () async throws -> Value
+    ) async throws -> Value {
+        do {
+            let value = try await change()
+            record(action, resource, .ok, detail: detail)
+            return value
+        } catch {
+            record(action, resource, AuditEvent.Outcome(error), detail: detail)
+            throw error
+        }
+    }
+}

@@ -1,0 +1,49 @@
+// What a request says about who sends it: the connection that it came by, and its credentials. Nothing here is verified
+// but the certificate's chain. Credentials must never reach a log.
+
+/// Where a request comes from.
+struct RequestOrigin: Sendable {
+    var listener: Advertised.Listener
+    /// The client's IP address.
+    var host = ""
+    /// The same with the port.
+    var address = ""
+    var certificate: CertificateIdentity?
+    /// Nil once the connection has closed.
+    var connection: AcceptedConnection?
+}
+
+extension RequestOrigin {
+    init(_ connection: AcceptedConnection?, on listener: Advertised.Listener) {
+        self.init(
+            listener: listener, host: connection?.host ?? "", address: connection?.address ?? "",
+            certificate: connection?.certificate, connection: connection)
+    }
+}
+
+/// A secret that a client presents.
+enum Credentials: Sendable {
+    case password(user: String, [UInt8])
+    case token(String)
+    /// Refused as wrong, and never taken for no credentials at all.
+    case malformed
+
+    /// Bytes of an `authorization` field.
+    static let fieldBytesMax = 2048
+
+    /// Reads `Basic …` (RFC 7617) or `Bearer …` (RFC 6750).
+    init(authorization field: String) {
+        self = .malformed
+        guard field.utf8.count <= Self.fieldBytesMax else { return }
+        let parts = Array(field.utf8).split(separator: UInt8(ascii: " "))
+        guard parts.count == 2 else { return }
+        let scheme = String(decoding: parts[0], as: UTF8.self).lowercased()
+        if scheme == "bearer" {
+            self = .token(String(decoding: parts[1], as: UTF8.self))
+        } else if scheme == "basic", let pair = Base64.decoded(Array(parts[1])),
+            let colon = pair.firstIndex(of: UInt8(ascii: ":"))
+        {
+            self = .password(user: String(decoding: pair[..<colon], as: UTF8.self), Array(pair[(colon + 1)...]))
+        }
+    }
+}
