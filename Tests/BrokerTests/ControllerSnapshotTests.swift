@@ -1,5 +1,6 @@
 // The controller's state as bytes. Random lives of a cluster reach every field of it; each must come back from a
 // snapshot, and a state that goes on from one must stay equal to one that applied the whole log.
+import AccessControl
 import Base
 import Cluster
 import Raft
@@ -34,6 +35,11 @@ private struct RandomCluster {
     private mutating func number(_ range: ClosedRange<UInt32>) -> UInt32 { UInt32.random(in: range, using: &random) }
 
     private mutating func make() -> ControllerCommand {
+        if index == 100 { return .featureLevel(FeatureLevel.accessControl) }
+        if index > 100, let change = AccessControlTests.changes.dropFirst(Int(index - 101) / 10).first, index % 10 == 1
+        {
+            return .access(change)
+        }
         let member = state.membership.members.randomElement(using: &random)?.member ?? Self.member(0)
         guard let topic = state.records.randomElement(using: &random), random.chance(8, in: 10) else { return create() }
         let groups = topic.partitions.map { ReachedTarget(group: $0.group, version: $0.version) }
@@ -184,7 +190,7 @@ private struct RandomCluster {
         var cluster = RandomCluster(seed: 5)
         _ = cluster.next()
         var bytes = Array(ControllerSnapshot(cluster.state, at: cluster.point).encoded.dropLast(4))
-        bytes[8] = 2
+        bytes[8] = 3
         let error = #expect(throws: ControllerSnapshotError.self) { try Self.decoded(ControllerSnapshot.sealed(bytes)) }
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")
     }

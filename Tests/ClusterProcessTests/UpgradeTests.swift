@@ -9,7 +9,7 @@ extension ProcessTests {
         /// Folders in Tests/Fixtures/Node, each written by the last version of a feature level: five keys, and twenty
         /// records in the two partitions of `events`. They are never written anew: a new level gets a new one. That of
         /// level 0 is from commit 86c8918, before there were levels.
-        @Test(arguments: ["level-0", "level-2", "level-3"])
+        @Test(arguments: ["level-0", "level-2", "level-3", "level-4"])
         func aFolderOfAnEarlierVersionOpens(name: String) throws {
             let folder = try TemporaryFolder()
             let archive = Fixture("Node").path + "/\(name).tar.gz"

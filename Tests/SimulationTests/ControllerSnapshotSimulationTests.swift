@@ -1,5 +1,7 @@
 // The controller's log is cut, so that its state is in a file and in a few entries behind it: nodes restart from that,
 // new and lagging ones get it from the others, and one that has lost it is rebuilt or refused by name.
+import AccessControl
+import Base
 import Broker
 import Cluster
 import FileIO
@@ -107,6 +109,51 @@ import Testing
         #expect(try run.propose(.topics(.allocateProducers(count: 1))) == first + 1000, "no id is given twice")
         try run.create("later")
         run.expectSettled()
+    }
+
+    @Test func usersSurviveASnapshotAndARestart() throws {
+        let run = try Run(seed: 2)
+        run.expectSettled()
+        let (away, world) = (run.nodes[2], run.cluster.world)
+        let filler = [UInt8](repeating: 1, count: 16)
+        let password = PasswordHash(rounds: 2, blockSize: 1, parallelism: 1, salt: filler, digest: filler)
+        // Each node asks for the same changes at once, and notes whether it shows a change that it has made.
+        func race(_ change: (String) -> AccessChange) throws -> [Bool] {
+            let shown = Mutex<[Bool]>([])
+            for node in run.nodes {
+                let (access, name) = (try #require(node.node?.access), "user\(world.random.next())")
+                access.change(change(name)) { result in
+                    guard case .success = result else { return }
+                    let isShown = access.accessTable()?.user(named: name) != nil
+                    shown.withLock { $0.append(isShown) }
+                }
+                node.turnIfWoken()
+            }
+            world.run(for: 2 * Self.second)
+            return shown.withLock { $0 }
+        }
+        let first = try race { .bootstrap(name: $0, password: password) }
+        let others = try race { .addUser(name: $0, password: nil, roles: []) }
+        #expect(first == [true])
+        #expect(others == [true, true, true])
+
+        run.cluster.isolated = [away.member.id]
+        world.run(for: 5 * Self.second)
+        #expect(away.node?.access.accessTable()?.users.count == 4, "a node that is cut off keeps its table")
+        away.crash()
+        try run.propose(.access(.setRole(.init(name: "later", permissions: []))))
+        try run.cutLogs()
+        let table = try #require(run.nodes[0].node?.access.accessTable())
+        for node in run.nodes where node.isUp { node.crash() }
+        for node in run.nodes { try node.start() }
+        world.run(for: 2 * Self.second)
+        #expect(away.node?.access.accessTable() == nil, "a node that starts does not trust its old table")
+        run.cluster.isolated = []
+        run.expectSettled()
+        let isSame = world.run(for: 20 * Self.second) {
+            run.nodes.allSatisfy { $0.node?.access.accessTable() == table }
+        }
+        #expect(isSame)
     }
 
     /// Whoever was away gets the state, with crashes at any moment of that, and deletes what it has lost meanwhile.

@@ -1,5 +1,6 @@
 // The controller group's state machine: takes committed commands to ``ControllerState`` and tells the node what they
 // changed. Of a state that comes as a whole, from a file or from another member, it tells what the node does not know.
+public import AccessControl
 public import Cluster
 public import Raft
 public import SegmentedLog
@@ -31,9 +32,14 @@ public struct ControllerObserver {
 /// The controller's state, as any thread may look at it. Written by its state machine and its snapshots only.
 public final class ControllerView: Sendable {
     private let content: Mutex<ControllerSnapshot>
+    /// A copy of the state's table. Event loops read it, and must not wait while thousands of replicas are placed.
+    private let accessCopy: Mutex<AccessTable>
 
     /// The state as of an entry.
-    public init(_ snapshot: ControllerSnapshot) { content = Mutex(snapshot) }
+    public init(_ snapshot: ControllerSnapshot) {
+        content = Mutex(snapshot)
+        accessCopy = Mutex(snapshot.state.access)
+    }
 
     /// - Parameter founders: the members before any command.
     public convenience init(founders: [Member]) {
@@ -44,20 +50,31 @@ public final class ControllerView: Sendable {
     public var current: ControllerState { content.withLock { $0.state } }
     /// The same with the last entry that it covers.
     public var snapshot: ControllerSnapshot { content.withLock { $0 } }
+    /// The users and roles of the state.
+    public var access: AccessTable { accessCopy.withLock { $0 } }
 
     fileprivate func apply(
         _ command: ControllerCommand, at point: SnapshotPoint
     ) -> (result: Result<UInt64, RequestError>, change: ControllerState.Change) {
         content.withLock { content in
             content.point = point
-            return content.state.apply(command, at: point.index)
+            let outcome = content.state.apply(command, at: point.index)
+            if case .access = command { publish(content.state.access) }
+            return outcome
         }
     }
 
     /// An entry changed nothing.
     fileprivate func advance(to point: SnapshotPoint) { content.withLock { $0.point = point } }
 
-    func replace(by snapshot: ControllerSnapshot) { content.withLock { $0 = snapshot } }
+    func replace(by snapshot: ControllerSnapshot) {
+        content.withLock { content in
+            content = snapshot
+            publish(snapshot.state.access)
+        }
+    }
+
+    private func publish(_ table: AccessTable) { accessCopy.withLock { $0 = table } }
 }
 
 /// The state machine of the controller's group.
@@ -105,6 +122,7 @@ public final class ControllerMachine: StateMachine {
             return checkBudget(command, view.current.record(id)?.name ?? "")
         case .featureLevel(let level):
             return level <= FeatureLevel.supported ? nil : Self.unreadable("a feature level of \(level)")
+        case .access: return view.current.accessFence
         case .membership, .topics: return nil
         }
     }

@@ -23,4 +23,8 @@ extension RequestError.Invalid {
     public static let outOfOrderSequence = Self(rawValue: 36)
     /// An idempotent producer's batch is in the log already, and too old to tell where.
     public static let duplicateSequence = Self(rawValue: 37)
+    /// A change of the access table names a user, a role or a token that does not exist.
+    public static let accessNotFound = Self(rawValue: 39)
+    /// The access table does not allow a change: a name is taken, for example.
+    public static let accessConflict = Self(rawValue: 40)
 }

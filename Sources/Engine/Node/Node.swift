@@ -48,6 +48,8 @@ public final class Node {
     public let broker: ReplicatedBroker
     public let consumerGroups: ReplicatedGroups
     public let administration: ReplicatedAdministration
+    /// The users and roles of the cluster.
+    public let access: ReplicatedAccess
     /// Nil while the key-value group is out of service because its files can't be opened.
     public let store: (any KeyValueStore)?
     public let topics: TopicTable
@@ -108,7 +110,8 @@ public final class Node {
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
         store = try opener.startKeyValue(on: host, initial: founding, clock: clock)
         try registry.note(["controller", "keyvalue"])
-        Self.confirm(keeper, through: inbox)
+        access = ReplicatedAccess(inbox: inbox, controller: opened.view)
+        Self.confirm(keeper, access, through: inbox)
         RackReport(rack: options.rack, node: member.id, controller: opened.view, inbox: inbox).check()
         self.host = host
         self.topics = topics
@@ -149,13 +152,14 @@ public final class Node {
     /// Between two tries to learn what the controller has committed, in nanoseconds.
     private static let confirmationInterval: UInt64 = 500_000_000
 
-    /// Tells the keeper once this node has applied what the controller had committed when it started.
-    private static func confirm(_ keeper: PartitionKeeper, through inbox: HostInbox) {
+    /// Tells keeper and access once this node has applied what the controller had committed when it started.
+    private static func confirm(_ keeper: PartitionKeeper, _ access: ReplicatedAccess, through inbox: HostInbox) {
         let read = ReadRequest { result in
+            if case .success = result { access.confirm() }
             inbox.post(
                 .run { host in
                     if case .success = result { return keeper.confirm(on: host) }
-                    host.after(confirmationInterval) { confirm(keeper, through: inbox) }
+                    host.after(confirmationInterval) { confirm(keeper, access, through: inbox) }
                 }, lane: .control)
         }
         inbox.post(.read(.controller, read))

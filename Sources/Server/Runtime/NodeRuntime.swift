@@ -1,5 +1,6 @@
 // The threads of a running node: one that runs the host, log writers, a pool for reads, and one for the store's
 // background work. It joins the engine, which never waits, to the disk, the clock and the peers, which do.
+import AccessControl
 import Base
 import Broker
 import Cluster
@@ -78,6 +79,7 @@ final class NodeRuntime: Sendable {
         var topics: any TopicAdministration
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration
+        var access: any AccessService
         var status: NodeStatusReader
         var statuses: StatusTable
         var stateHash: any StateHashService
@@ -124,7 +126,7 @@ final class NodeRuntime: Sendable {
                         returning: Services(
                             keyValue: node.keyValue, broker: node.broker, topics: node.broker,
                             consumerGroups: node.consumerGroups,
-                            administration: node.administration,
+                            administration: node.administration, access: node.access,
                             status: status, statuses: node.statuses,
                             stateHash: hashes,
                             backups: NodeBackup(inbox: inbox, blocking: hashing),

@@ -1,5 +1,6 @@
 // The services that front ends hold from the first moment on, while the node behind them is still forming or opening.
 // Until it is there, every request gets a clear "not yet, nothing was written".
+import AccessControl
 import Broker
 import Cluster
 import KeyValue
@@ -23,6 +24,9 @@ final class ServiceGate: Sendable {
     var isOpen: Bool { current != nil }
 
     var current: NodeRuntime.Services? { services.withLock { $0 } }
+
+    /// Each request of a secured node asks for it, so the other services are not copied along.
+    var access: (any AccessService)? { services.withLock { $0?.access } }
 
     var notYet: RequestError {
         .unavailable(directory.cluster == nil ? directory.formingSentence : "the node is starting")

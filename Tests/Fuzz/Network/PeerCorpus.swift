@@ -1,5 +1,6 @@
 // What peers say, as golden bytes: every kind of message, entry and command, for the targets to damage; and frames that
 // are built wrong on purpose behind good checksums, which no honest node makes.
+import AccessControl
 import Base
 import Broker
 import Raft
@@ -38,6 +39,8 @@ enum PeerCorpus {
         ControllerCommand.topics(.balance).encoded,
         ControllerCommand.topics(.reached([.init(group: GroupID(rawValue: 16), version: 3)])).encoded,
         ControllerCommand.topics(.rack(NodeID(1), "r")).encoded,
+        ControllerCommand.access(.addUser(name: "ada", password: nil, roles: ["monitor"])).encoded,
+        ControllerCommand.access(.setRole(.init(name: "r", permissions: [.init(.read, .key([0, 97]))]))).encoded,
         MembershipCommand.add(.joining(name: "node4", incarnation: "i", address: "node4:1"), .learner).encoded,
         MembershipCommand.remove(name: "node3").encoded, MembershipCommand.setRole(name: "node2", .learner).encoded,
     ]

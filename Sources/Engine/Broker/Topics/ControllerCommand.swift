@@ -1,5 +1,6 @@
 // The commands of the controller's log. Each begins with a byte that names its kind, and some need a feature level
 // (``ControllerCommand/requiredLevel``). Docs/Formats/controller.md has them field by field. Decoding trusts nothing.
+public import AccessControl
 import Base
 public import Cluster
 public import Raft
@@ -12,13 +13,19 @@ public enum ControllerCommand: Hashable, Sendable {
     /// All members can read commands up to this level; see ``FeatureLevel``.
     case featureLevel(UInt32)
     case topics(TopicCommand)
+    /// Changes users or roles.
+    case access(AccessChange)
 
     private static let createTopicTag: UInt8 = 1
+    private static let accessTag: UInt8 = 15
 
     /// What all members must be able to read before it may be proposed.
     public var requiredLevel: UInt32 {
-        if case .topics(let command) = self { return command.requiredLevel }
-        return 0
+        switch self {
+        case .topics(let command): command.requiredLevel
+        case .access: FeatureLevel.accessControl
+        case .createTopic, .membership, .featureLevel: 0
+        }
     }
 
     /// Little endian; a topic's creation is `u8 1 | u32 partitions | name in UTF-8`.
@@ -33,6 +40,7 @@ public enum ControllerCommand: Hashable, Sendable {
         case .membership(let command): return command.encoded
         case .featureLevel(let level): return FeatureLevel.command(raisingTo: level)
         case .topics(let command): return command.encoded
+        case .access(let change): return [Self.accessTag] + change.encoded
         }
     }
 
@@ -44,6 +52,9 @@ public enum ControllerCommand: Hashable, Sendable {
         } else if TopicCommand.tags.contains(tag) {
             guard let command = TopicCommand(bytes) else { return nil }
             self = .topics(command)
+        } else if tag == Self.accessTag {
+            guard let change = AccessChange(encoded: bytes.dropFirst()) else { return nil }
+            self = .access(change)
         } else if let level = FeatureLevel.level(in: bytes) {
             self = .featureLevel(level)
         } else {

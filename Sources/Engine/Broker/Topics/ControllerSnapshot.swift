@@ -2,6 +2,7 @@
 // which the log has no more. Field by field in Docs/Formats/controller.md. Decoding trusts nothing: bytes that are not
 // whole, or that no log could have led to, are no state. A field of ControllerState that is not written here would
 // differ between replicas after a restart; ControllerSnapshotTests compare all of them.
+import AccessControl
 import Base
 import CEngine
 import Cluster
@@ -28,15 +29,17 @@ public struct ControllerSnapshot: Hashable, Sendable {
     /// "STRATACO" read as little endian.
     private static let magic: UInt64 = 0x4f43_4154_4152_5453
     /// The magic number, the version behind it and the checksum at the end are the same in all versions.
-    private static let version: UInt32 = 1
+    private static let version: UInt32 = 2
+    /// A state without users keeps the version that members before ``FeatureLevel/accessControl`` can read.
+    private static let versionWithoutUsers: UInt32 = 1
     private static let headBytes = 12
 
     /// The state with a checksum. Equal states have equal bytes.
-    /// - Complexity: O(partitions + members).
+    /// - Complexity: O(partitions + members + users).
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
-        writer.write(Self.version)
+        writer.write(state.access.wasBootstrapped ? Self.version : Self.versionWithoutUsers)
         writer.write(point.index)
         writer.write(point.term)
         state.encode(into: &writer)
@@ -63,7 +66,8 @@ public struct ControllerSnapshot: Hashable, Sendable {
         guard version <= Self.version else { throw .newerVersion(version, path: path) }
         guard let index = reader.read(UInt64.self), (1...Self.positionMax).contains(index),
             let term = reader.read(UInt64.self), term <= Self.positionMax,
-            let state = ControllerState(&reader, asOf: index), reader.isAtEnd
+            let state = ControllerState(&reader, asOf: index, hasUsers: version > Self.versionWithoutUsers),
+            reader.isAtEnd
         else { throw .damaged(path: path) }
         self.init(state, at: SnapshotPoint(index: index, term: term))
     }
@@ -131,10 +135,11 @@ extension ControllerState {
             writer.write(text: rack.value)
         }
         writer.write(list: records) { $1.encode(into: &$0) }
+        if access.wasBootstrapped { writer.write(counted: access.encoded) }
     }
 
     /// - Parameter index: the last entry that the state covers; nothing in it can be newer.
-    fileprivate init?(_ reader: inout ByteReader, asOf index: LogIndex) {
+    fileprivate init?(_ reader: inout ByteReader, asOf index: LogIndex, hasUsers: Bool) {
         guard let level = reader.read(UInt32.self),
             let nextGroup = reader.read(UInt64.self),
             (GroupID.firstPartition.rawValue...ControllerSnapshot.positionMax).contains(nextGroup),
@@ -153,9 +158,16 @@ extension ControllerState {
         guard Set(groups).count == groups.count,
             groups.allSatisfy({ $0 >= GroupID.firstPartition.rawValue && $0 < nextGroup })
         else { return nil }
+        var access = AccessTable()
+        if hasUsers {
+            guard level >= FeatureLevel.accessControl, let bytes = reader.readCounted(),
+                let table = AccessTable(encoded: bytes), table.version <= index
+            else { return nil }
+            access = table
+        }
         self.init(
             membership: membership, featureLevel: level, nextGroup: nextGroup, nextProducer: nextProducer,
-            topics: topics, racks: Dictionary(uniqueKeysWithValues: racks))
+            topics: topics, racks: Dictionary(uniqueKeysWithValues: racks), access: access)
     }
 }
 

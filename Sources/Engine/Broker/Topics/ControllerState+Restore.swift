@@ -5,8 +5,8 @@ public import Cluster
 import Raft
 
 extension ControllerState {
-    /// The same topics and settings in a cluster whose only member is `member`. Replicas come back as members are
-    /// added, for every topic keeps its replication factor.
+    /// The same topics, settings and users in a cluster whose only member is `member`. Replicas come back as members
+    /// are added, for every topic keeps its replication factor.
     public func restored(on member: Member) -> ControllerState {
         let membership = ClusterMembership(
             version: membership.version, members: [ClusterMember(member)], removed: [])
@@ -25,6 +25,6 @@ extension ControllerState {
         }
         return ControllerState(
             membership: membership, featureLevel: featureLevel, nextGroup: nextGroup, nextProducer: nextProducer,
-            topics: topics, racks: [:])
+            topics: topics, racks: [:], access: access)
     }
 }

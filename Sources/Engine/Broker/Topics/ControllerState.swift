@@ -1,6 +1,7 @@
-// What the controller's log says, as a value: the members of the cluster, the topics, and where each partition is.
-// Every replica that applied the same commands holds the same one; whether a command succeeds depends on topics and
+// What the controller's log says, as a value: the members, the users, the topics, and where each partition is.
+// Every replica that applied the same commands holds the same one; whether partitions are made depends on topics and
 // numbers only, never on the members, so that the numbers of groups can be told from the log alone.
+public import AccessControl
 import Base
 public import Cluster
 public import Raft
@@ -28,6 +29,8 @@ public struct ControllerState: Hashable, Sendable {
     private var ids: [String: UInt64] = [:]
     /// Where nodes stand, as far as they said.
     private(set) var racks: [NodeID: String] = [:]
+    /// The users and their roles.
+    public private(set) var access = AccessTable()
 
     /// - Parameter founders: the members before any command.
     public init(founders: [Member]) { membership = ClusterMembership(founders: founders) }
@@ -35,13 +38,14 @@ public struct ControllerState: Hashable, Sendable {
     /// As a snapshot has it. No two topics may have the same id or name.
     init(
         membership: ClusterMembership, featureLevel: UInt32, nextGroup: UInt64, nextProducer: UInt64,
-        topics: [TopicRecord], racks: [NodeID: String]
+        topics: [TopicRecord], racks: [NodeID: String], access: AccessTable
     ) {
         self.membership = membership
         self.featureLevel = featureLevel
         self.nextGroup = nextGroup
         self.nextProducer = nextProducer
         self.racks = racks
+        self.access = access
         for topic in topics {
             self.topics[topic.id] = topic
             ids[topic.name] = topic.id
@@ -94,8 +98,28 @@ public struct ControllerState: Hashable, Sendable {
             return (.success(nextProducer), change)
         case .topics(let command):
             error = apply(command, at: index, &change)
+        case .access(let command):
+            error = changeAccess(command, at: index)
         }
         return (error.map { .failure($0) } ?? .success(index), change)
+    }
+
+    // MARK: users
+
+    /// Refuses users while a member may be unable to read a state that has them.
+    var accessFence: RequestError? {
+        guard featureLevel < FeatureLevel.accessControl else { return nil }
+        return .unavailable("users need feature level \(FeatureLevel.accessControl); upgrade all members and try again")
+    }
+
+    private mutating func changeAccess(_ change: AccessChange, at index: LogIndex) -> RequestError? {
+        if let accessFence { return accessFence }
+        do throws(AccessError) {
+            try access.apply(change, at: index)
+            return nil
+        } catch {
+            return .invalid(error.code == .notFound ? .accessNotFound : .accessConflict, error.description)
+        }
     }
 
     // MARK: members

@@ -7,7 +7,7 @@ import Base
 /// The levels; each kind of command names the one that it needs.
 public enum FeatureLevel {
     /// What this version can read.
-    public static let supported: UInt32 = 4
+    public static let supported: UInt32 = 5
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
     /// A member that says where it is reached now (tag 5 of the controller's commands).
@@ -22,6 +22,9 @@ public enum FeatureLevel {
 
     /// Racks of nodes (tag 13 of the controller's commands), which change where every member places replicas.
     public static let racks: UInt32 = 4
+
+    /// Users and roles (tag 15 of the controller's commands, and version 2 of its state).
+    public static let accessControl: UInt32 = 5
 
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16

@@ -1,0 +1,72 @@
+// The users of the cluster as one node sees them. A node that starts replays old entries, and its commit index is not
+// durable: its table could bring a revoked credential back. So it shows no table until a majority has confirmed that it
+// has caught up. From then on it keeps its table, also while it is cut off.
+public import AccessControl
+import Broker
+import Cluster
+import Raft
+import Synchronization
+
+/// Reads the access table from this node's replica of the controller, and changes it through the controller's log.
+public final class ReplicatedAccess: AccessService {
+    private let inbox: HostInbox
+    private let controller: ControllerView
+    private let isConfirmed = Atomic(false)
+
+    init(inbox: HostInbox, controller: ControllerView) {
+        self.inbox = inbox
+        self.controller = controller
+    }
+
+    /// This node has applied everything that the controller had committed when the node started.
+    func confirm() { isConfirmed.store(true, ordering: .releasing) }
+
+    /// The table; nil until this node has caught up with the controller once.
+    public func accessTable() -> AccessTable? { isConfirmed.load(ordering: .acquiring) ? controller.access : nil }
+
+    /// Commits a change through the controller's leader, and waits until this node has applied it.
+    public func change(_ change: AccessChange, completion: @escaping @Sendable (Result<Void, AccessError>) -> Void) {
+        do throws(AccessError) {
+            try change.validate()
+        } catch {
+            return completion(.failure(error))
+        }
+        let command = ControllerCommand.access(change)
+        let proposal = Proposal(payload: command.encoded, requiredLevel: command.requiredLevel) { [self] result in
+            switch result {
+            case .success(let index): answer(onceApplied: index, completion)
+            case .failure(let error): completion(.failure(AccessError(error)))
+            }
+        }
+        inbox.post(.propose(.controller, proposal))
+    }
+
+    /// The leader answers a forwarded change before the follower has applied it.
+    private func answer(
+        onceApplied index: LogIndex, _ completion: @escaping @Sendable (Result<Void, AccessError>) -> Void
+    ) {
+        let finish: @Sendable (Result<LogIndex, RequestError>) -> Void = { [self] result in
+            guard case .success = result else {
+                let why = "the change is committed, but this node has not applied it yet; look at another node"
+                return completion(.failure(AccessError(.unknown, why)))
+            }
+            confirm()
+            completion(.success(()))
+        }
+        if controller.access.version >= index { return finish(.success(index)) }
+        inbox.post(.run { host in host.atApplied(index, of: .controller, finish) }, lane: .control)
+    }
+}
+
+extension AccessError {
+    fileprivate init(_ error: RequestError) {
+        switch error {
+        case .invalid(.accessNotFound, let why): self.init(.notFound, why)
+        case .invalid(.accessConflict, let why): self.init(.conflict, why)
+        case .invalid(_, let why): self.init(.invalid, why)
+        case .unavailable(let why): self.init(.unavailable, why)
+        case .notLeader: self.init(.unavailable, "the controller's leader has changed; try again")
+        case .unknown(let why), .storage(let why): self.init(.unknown, why)
+        }
+    }
+}

@@ -1,0 +1,13 @@
+// The users of the cluster behind the gate. A node that is still forming or opening has no table, so it admits nobody.
+import AccessControl
+
+extension ServiceGate: AccessService {
+    func accessTable() -> AccessTable? { access?.accessTable() }
+
+    func change(_ change: AccessChange, completion: @escaping @Sendable (Result<Void, AccessError>) -> Void) {
+        guard let access else {
+            return completion(.failure(AccessError(.unavailable, "the node is starting; try again")))
+        }
+        access.change(change, completion: completion)
+    }
+}

@@ -1,0 +1,158 @@
+// Permissions, the rules of the access table, and its bytes in the controller's log and state.
+import AccessControl
+import Broker
+import Cluster
+import Raft
+import Testing
+
+private typealias Role = AccessControl.Role
+
+@Suite struct AccessControlTests {
+    static let password = hash(rounds: 32768)
+    /// Each kind of change, in an order in which all succeed.
+    static let changes: [AccessChange] = [
+        .bootstrap(name: "a", password: password),
+        .setRole(Role(name: "r", permissions: [Permission(.read, every: .key)])),
+        .addUser(name: "K", password: nil, roles: ["r"]),
+        .addToken(user: "K", token: token("t", expiry: 9), nowSeconds: 1),
+        .changeUser(name: "K", password: password, roles: ["monitor"]),
+        .revokeToken(user: "K", id: "t"), .removeRole(name: "r"), .removeUser(name: "K"),
+    ]
+
+    private static func hash(rounds: Int) -> PasswordHash {
+        PasswordHash(
+            rounds: rounds, blockSize: 8, parallelism: 1, salt: Array(repeating: 0x55, count: 8),
+            digest: Array(repeating: 0xdd, count: 16))
+    }
+
+    private static func token(_ id: String, expiry: UInt64? = nil) -> User.Token {
+        User.Token(id: id, digest: Array(repeating: 0xee, count: 32), expirySeconds: expiry)
+    }
+
+    /// The table after the first four changes.
+    private func table() throws -> AccessTable {
+        var table = AccessTable()
+        for change in Self.changes.prefix(4) { try table.apply(change, at: table.version + 1) }
+        return table
+    }
+
+    private func refusal(of change: AccessChange, by table: AccessTable) -> AccessError.Code? {
+        var copy = table
+        do throws(AccessError) {
+            try copy.apply(change, at: table.version + 1)
+            return nil
+        } catch {
+            #expect(copy == table, "a refused change changes nothing")
+            return error.code
+        }
+    }
+
+    private func bytes(_ hex: String) -> [UInt8] {
+        hex.split(whereSeparator: \.isWhitespace).compactMap { UInt8($0, radix: 16) }
+    }
+
+    @Test func aPermissionHasOneText() {
+        for text in ["read:topic:orders", "write:key:a:b/*", "read:group:*", "manage:users", "read:key:%00%2A%FF*"] {
+            #expect(Permission(text)?.description == text)
+        }
+        let malformed = [
+            "", "read", "read:topic", "read:topic:", "read:cluster:x", "own:key:*", "read:key:a*b", "read:key:%4",
+            "read:key:%+4", "read:key:" + String(repeating: "k", count: AccessLimits.patternBytesMax + 1),
+        ]
+        for text in malformed { #expect(Permission(text) == nil, "\(text)") }
+    }
+
+    @Test func grantsAllowOnlyWhatTheyName() {
+        let permissions = ["write:topic:orders", "read:key:%01%FF*"].compactMap { Permission($0) }
+        let grants = Grants([Role(name: "r", permissions: permissions), .monitor])
+        let cases: [(Action, Resource, Bool)] = [
+            (.write, .topic("orders"), true), (.read, .topic("orders"), false), (.write, .topic("orders2"), false),
+            (.write, .group("orders"), false), (.read, .key([1, 255, 7]), true), (.read, .key([1]), false),
+            (.read, .cluster, true), (.manage, .cluster, false), (.read, .users, false),
+        ]
+        for (action, resource, isAllowed) in cases {
+            let answers = [grants, .all, .nothing].map { $0.allows(action, resource) }
+            #expect(answers == [isAllowed, true, false], "\(Permission(action, resource))")
+        }
+    }
+
+    @Test func theTableRefusesWhatBreaksItsRules() throws {
+        let table = try table()
+        let cases: [(AccessChange, AccessError.Code)] = [
+            (.bootstrap(name: "b", password: Self.password), .conflict), (.removeUser(name: "a"), .conflict),
+            (.changeUser(name: "a", password: nil, roles: ["r"]), .conflict), (.removeRole(name: "r"), .conflict),
+            (.addUser(name: "K", password: nil, roles: []), .conflict),
+            (.addToken(user: "a", token: Self.token("t"), nowSeconds: 1), .conflict),
+            (.addUser(name: "b", password: nil, roles: ["x"]), .notFound),
+            (.revokeToken(user: "a", id: "t"), .notFound),
+            (.addUser(name: "a:b", password: nil, roles: []), .invalid), (.removeRole(name: "monitor"), .invalid),
+            (.setRole(Role(name: "admin", permissions: [])), .invalid),
+            (.addUser(name: "b", password: Self.hash(rounds: 1 << 62), roles: []), .invalid),
+        ]
+        for (change, code) in cases { #expect(refusal(of: change, by: table) == code, "\(change)") }
+        #expect(refusal(of: Self.changes[1], by: AccessTable()) == .conflict, "the bootstrap comes first")
+        #expect(table.user(named: "\u{212a}") == nil, "the Kelvin sign is no K")
+    }
+
+    @Test func tokensAndGrantsFollowTheirUser() throws {
+        var table = try table()
+        for number in 1..<AccessLimits.tokensPerUserMax {
+            try table.apply(.addToken(user: "K", token: Self.token("t\(number)"), nowSeconds: 1), at: 5)
+        }
+        #expect(refusal(of: .addToken(user: "K", token: Self.token("u"), nowSeconds: 8), by: table) == .conflict)
+        try table.apply(.addToken(user: "K", token: Self.token("u"), nowSeconds: 9), at: 6)
+        #expect(table.token(id: "t")?.user == nil, "the expired token made room")
+        #expect(table.grants(of: "K").allows(.read, .key([1])))
+        try table.apply(.setRole(Role(name: "r", permissions: [])), at: 7)
+        #expect(table.grants(of: "K").permissions.isEmpty)
+        try table.apply(.removeUser(name: "K"), at: 8)
+        try table.apply(.addUser(name: "K", password: nil, roles: ["admin"]), at: 9)
+        #expect(table.token(id: "u")?.user == nil)
+        #expect(refusal(of: .removeUser(name: "a"), by: table) == nil, "there is another administrator")
+    }
+
+    /// As in Docs/Formats/controller.md.
+    @Test func theBytesAreThoseOfTheDocument() throws {
+        let golden = bytes(
+            """
+            04 00 00 00 00 00 00 00
+            01 00 00 00  01 00 00 00 72  01 00 00 00
+            0a 00 00 00 72 65 61 64 3a 6b 65 79 3a 2a
+            02 00 00 00  03 00 00 00 00 00 00 00  01 00 00 00 4b
+            00  01 00 00 00  01 00 00 00 72
+            01 00 00 00  01 00 00 00 74  20 00 00 00
+            ee ee ee ee ee ee ee ee ee ee ee ee ee ee ee ee
+            ee ee ee ee ee ee ee ee ee ee ee ee ee ee ee ee
+            09 00 00 00 00 00 00 00
+            01 00 00 00 00 00 00 00  01 00 00 00 61
+            01  00 80 00 00  08 00 00 00  01 00 00 00
+            08 00 00 00 55 55 55 55 55 55 55 55
+            10 00 00 00 dd dd dd dd dd dd dd dd dd dd dd dd dd dd dd dd
+            01 00 00 00  05 00 00 00 61 64 6d 69 6e  00 00 00 00
+            """)
+        let table = try table()
+        #expect(table.encoded == golden)
+        #expect(AccessTable(encoded: golden[...]) == table)
+        #expect(golden.indices.allSatisfy { AccessTable(encoded: golden[..<$0]) == nil })
+        #expect(Self.changes[2].encoded == bytes("02 01 00 00 00 4b 00 01 00 00 00 01 00 00 00 72"))
+    }
+
+    @Test func theControllerKeepsUsersFromItsFeatureLevelOn() throws {
+        let member = Member(name: "node1", incarnation: "i", address: "node1:1")
+        var state = ControllerState(founders: [member])
+        _ = state.apply(.access(Self.changes[0]), at: 1)
+        #expect(state.access == AccessTable())
+        _ = state.apply(.featureLevel(FeatureLevel.accessControl), at: 2)
+        for (change, index) in zip(Self.changes, UInt64(3)...) {
+            let encoded = ControllerCommand.access(change).encoded
+            #expect(encoded.first == 15)
+            #expect(ControllerCommand(encoded[...]) == .access(change))
+            #expect(encoded.indices.allSatisfy { ControllerCommand(encoded[..<$0]) == nil })
+            _ = try state.apply(.access(change), at: index).result.get()
+            let file = ControllerSnapshot(state, at: SnapshotPoint(index: index, term: 1)).encoded
+            #expect(file[8] == 2)
+            #expect(try ControllerSnapshot(encoded: file, from: "state").state == state)
+        }
+        #expect(state.restored(on: member).access == state.access)
+    }
+}
