@@ -75,6 +75,7 @@ struct Server: AsyncParsableCommand {
     /// Those of them that take no value. A test compares this with what the commands declare.
     static let flagNames: Set<String> = [
         "tls",
+        "insecure-listen",
         "help", "version", "from-beginning", "list", "describe", "join", "registry", "dry-run", "quiet", "follow",
         "exit-at-end", "accept-data-loss",
     ]

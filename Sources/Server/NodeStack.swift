@@ -12,10 +12,14 @@ struct NodeStack {
 
     init(
         configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, member: Member,
-        fileSystem: any FileSystem, tracer: TraceFile? = nil, logger: Logger
+        fileSystem: any FileSystem, certificates: NodeCertificates? = nil, tracer: TraceFile? = nil, logger: Logger
     ) async throws {
         let switches = configuration.switches
-        let metrics = NodeMetrics(switches: switches, tracer: tracer, logger: logger)
+        let connections = ConnectionGate(
+            certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits)
+        let metrics = NodeMetrics(
+            switches: switches, connections: connections, exposure: configuration.exposure, tracer: tracer,
+            logger: logger)
         let directory = PeerDirectory(
             member: member, expected: configuration.peers.count + 1, isJoining: configuration.isJoining,
             timing: configuration.timing, featureLevel: configuration.featureLevel, run: starts.run,
@@ -48,7 +52,7 @@ struct NodeStack {
                 configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
                 transport: transport, gate: gate, fileSystem: fileSystem, switches: switches, fatal: fatal,
                 logger: logger),
-            try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, logger),
+            try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, connections, logger),
         ]
         services += listeners
         if let http = configuration.http {
@@ -57,6 +61,7 @@ struct NodeStack {
                     address: http, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
                     group: group, diagnostics: runtime.inbox.diagnostics, logger: logger,
                     requests: metrics.requests, addresses: configuration.toldAddresses,
+                    connections: connections, exposure: configuration.exposure,
                     metrics: {
                         metrics.exposition(
                             gate: gate, host: runtime.inbox.counters, diagnostics: runtime.inbox.diagnostics)
@@ -67,9 +72,10 @@ struct NodeStack {
             services.append(
                 RESPListener(
                     address: resp, store: gate, status: gate, group: group, requests: metrics.requests,
-                    diagnostics: runtime.inbox.diagnostics,
+                    diagnostics: runtime.inbox.diagnostics, connections: connections,
                     logger: logger))
         }
+        if let certificates { services.append(CertificateReload(certificates: certificates, logger: logger)) }
         services.append(RefusalReport(requests: metrics.requests, logger: logger))
         services.append(HandoverService(gate: gate, runtime: runtime, logger: logger))
         self.services = services
@@ -78,7 +84,7 @@ struct NodeStack {
     /// The listener of clients' and peers' calls.
     private static func grpc(
         _ configuration: ServerConfiguration, _ gate: ServiceGate, _ directory: PeerDirectory, _ inbox: HostInbox,
-        _ requests: RequestMetrics, _ logger: Logger
+        _ requests: RequestMetrics, _ connections: ConnectionGate, _ logger: Logger
     ) throws -> GRPCListener {
         let operations = GRPCOperations(requests)
         let descriptors = try DescriptorIndex()
@@ -93,6 +99,7 @@ struct NodeStack {
                 HealthGRPCService(node: gate, services: descriptors.services),
                 ReflectionGRPCService(files: descriptors),
             ],
-            operations: operations, connections: requests.grpc, diagnostics: inbox.diagnostics, logger: logger)
+            operations: operations, connections: requests.grpc, gate: connections, diagnostics: inbox.diagnostics,
+            logger: logger)
     }
 }

@@ -27,6 +27,8 @@ struct ServeCommand: AsyncParsableCommand {
         let (level, format) = (LogLevelControl(configuration.logLevel), configuration.logFormat)
         LoggingSystem.bootstrap { NodeLogHandler(label: $0, format: format, control: level) }
         try configuration.checkListeners()
+        try configuration.checkExposure()
+        let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
         if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
         let descriptors = DescriptorLimit.raise()
         let backend = IOBackend(configuration.switches.io)
@@ -41,7 +43,9 @@ struct ServeCommand: AsyncParsableCommand {
         }
         let ballast = DiskBallast(folder: configuration.data, fileSystem: fileSystem)
         let released = ballast.release()
-        let folder = try DataFolder(path: configuration.data, name: configuration.id, fileSystem: fileSystem)
+        // Without --id the certificate names the node: a name that is made up could never match it.
+        let name = configuration.id ?? certificates?.current.node
+        let folder = try DataFolder(path: configuration.data, name: name, fileSystem: fileSystem)
         if released == 0 { ballast.reserve() }
         let isMember = !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1
         let found = try configuration.settleAddresses(isMember: isMember)
@@ -51,13 +55,17 @@ struct ServeCommand: AsyncParsableCommand {
         var logger = Logger(label: "strata")
         logger[metadataKey: "node"] = "\(member.name)"
         configuration.partitionsMax = GroupBudget.partitions(within: descriptors.now)
+        configuration.connectionLimits = configuration.connectionLimits.within(descriptors: descriptors.now)
         let tracer = try configuration.traceFile.map {
             try TraceFile(path: $0, node: member.name, sampling: configuration.traceSampling)
         }
         defer { tracer?.close() }
         let stack = try await NodeStack(
             configuration: configuration, folder: folder, starts: starts, member: member, fileSystem: fileSystem,
-            tracer: tracer, logger: logger)
+            certificates: certificates, tracer: tracer, logger: logger)
+        if configuration.exposure.isInsecureListen {
+            logger.warning("--insecure-listen: anybody who reaches this node's ports can read and change everything")
+        }
         if let found {
             logger.notice(
                 "listens on every address of the machine and tells peers and clients this one; see --advertise",

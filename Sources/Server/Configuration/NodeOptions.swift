@@ -36,6 +36,8 @@ struct NodeOptions: ParsableArguments {
     @Option(help: Setting.rack.flagHelp)
     var rack: String?
 
+    @OptionGroup var listeners: ListenerOptions
+
     @Option(help: Setting.transport.flagHelp)
     var transport: String?
 
@@ -116,7 +118,7 @@ struct NodeOptions: ParsableArguments {
             (.featureLevel, featureLevel), (.fault, fault), (.data, data), (.logLevel, logLevel),
             (.logFormat, logFormat), (.traceFile, traceFile), (.traceSampling, traceSampling),
         ]
-        for (setting, text) in given {
+        for (setting, text) in given + listeners.given {
             guard let text else { continue }
             if let problem = setting.problem(with: text) {
                 // What no parser of command lines would take is a usage error.

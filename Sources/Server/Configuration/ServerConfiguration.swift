@@ -27,6 +27,11 @@ struct ServerConfiguration: Sendable {
     var isJoining: Bool
     /// Where the node stands; nil: nowhere in particular.
     var rack: String?
+    /// Nil without TLS.
+    var tls: TLSSettings?
+    /// See ``checkExposure()``.
+    var allowsInsecureListen = false
+    var connectionLimits = ConnectionLimits()
     var switches = Switches()
     /// Of the files that the lsm engine writes from now on.
     var compression = BlockCompression.none
@@ -86,6 +91,9 @@ struct ServerConfiguration: Sendable {
             throw ServerError.configuration("--join needs --peers: some members of the cluster to join")
         }
         rack = try text(.rack)
+        tls = try TLSSettings(text)
+        allowsInsecureListen = try text(.insecureListen) == "true"
+        connectionLimits = try ConnectionLimits(text)
         peerPort = try text(.peerPort).flatMap { Int($0) } ?? 0
         // A member of a cluster opens only the listeners that it was given, so that three fit on one host.
         let alone = entries.isEmpty

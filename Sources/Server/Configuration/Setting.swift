@@ -144,13 +144,14 @@ struct Setting: Hashable, Sendable {
         "rack", kind: .name, standard: "none",
         help: "Where the node stands, such as a rack or a zone: replicas of a partition go to different ones.")
 
-    static let all: [Setting] = [
-        id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, compression, io,
-        allocator,
-        leases,
-        stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
-        logLevel, logFormat, traceFile, traceSampling,
-    ]
+    static let all: [Setting] =
+        [
+            id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, compression, io,
+            allocator,
+            leases,
+            stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
+            logLevel, logFormat, traceFile, traceSampling,
+        ] + ofListeners
 }
 
 extension Setting.Kind {

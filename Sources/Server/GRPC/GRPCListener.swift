@@ -14,6 +14,7 @@ struct GRPCListener: Service {
     let services: [any RegistrableRPCService]
     let operations: GRPCOperations
     let connections: ConnectionMetrics
+    var gate = ConnectionGate()
     let diagnostics: Diagnostics
     let logger: Logger
 
@@ -24,7 +25,7 @@ struct GRPCListener: Service {
         let open = OpenConnections()
         let server = GRPCServer(
             transport: try GRPCServerSettings.transport(
-                address: address, diagnostics: diagnostics, connections: connections, open: open),
+                address: address, diagnostics: diagnostics, connections: connections, open: open, gate: gate),
             services: services, interceptorPipeline: operations.interceptors)
         let (serving, served) = AsyncStream<Result<Void, any Error>>.makeStream()
         // Nobody's child, because nobody may cancel it: see OpenConnections. Its calls are its children and inherit the

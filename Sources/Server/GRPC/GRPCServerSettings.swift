@@ -30,15 +30,21 @@ enum GRPCServerSettings {
     static let executor = EventLoopExecutor(MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount))
 
     private static func config(
-        _ diagnostics: Diagnostics, _ connections: ConnectionMetrics, _ open: OpenConnections
+        _ diagnostics: Diagnostics, _ connections: ConnectionMetrics, _ open: OpenConnections, _ gate: ConnectionGate
     ) -> HTTP2ServerTransport.Posix.Config {
         .defaults { config in
-            config.channelDebuggingCallbacks.onBindTCPListener = {
-                AcceptPause.install(on: $0, listener: "gRPC", diagnostics: diagnostics)
+            config.channelDebuggingCallbacks.onBindTCPListener = { channel in
+                // As the other listeners: with NIO's 128, a burst of connections makes the kernel drop those of peers.
+                channel.setOption(.backlog, value: 1024).flatMap {
+                    AcceptPause.install(on: channel, listener: "gRPC", diagnostics: diagnostics)
+                }
             }
+            // This is a part of the connection's initializer: NIO reads nothing before it has succeeded. So the
+            // transport stays "plaintext", and the gate puts TLS in front of it.
             config.channelDebuggingCallbacks.onAcceptTCPConnection = { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try ConnectionMeter.install(on: channel, connections)
+                    try gate.accept(channel, on: .grpc)
                     open.add(channel)
                 }
             }
@@ -67,10 +73,12 @@ enum GRPCServerSettings {
     ///   - diagnostics: told when connections can't be accepted.
     ///   - connections: counts the connections and their bytes.
     ///   - open: is told of the connections.
+    ///   - gate: limits the connections, and gives them TLS.
     /// - Throws: `CommandError` when the name is not known.
     static func transport(
         address: ListenAddress, diagnostics: Diagnostics = Diagnostics(),
-        connections: ConnectionMetrics = ConnectionMetrics(), open: OpenConnections = OpenConnections()
+        connections: ConnectionMetrics = ConnectionMetrics(), open: OpenConnections = OpenConnections(),
+        gate: ConnectionGate = ConnectionGate()
     ) throws -> HTTP2ServerTransport.Posix {
         let resolved: NIOCore.SocketAddress
         do {
@@ -82,7 +90,7 @@ enum GRPCServerSettings {
         return .http2NIOPosix(
             address: resolved.protocol == .inet6
                 ? .ipv6(host: host, port: address.port) : .ipv4(host: host, port: address.port),
-            transportSecurity: .plaintext, config: config(diagnostics, connections, open),
+            transportSecurity: .plaintext, config: config(diagnostics, connections, open, gate),
             eventLoopGroup: executor.group)
     }
 }

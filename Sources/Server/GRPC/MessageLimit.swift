@@ -1,6 +1,7 @@
 // Says why a call ends whose message is larger than the listener takes: RESOURCE_EXHAUSTED and a sentence that names
 // the limit. The gRPC transport alone closes such a stream without a word, which a client takes for a broken connection
 // and tries again. It reads the five bytes in front of each message and must never hold any of the message itself.
+// It also ends a call whose client takes too long to send one message.
 import NIOCore
 import NIOHPACK
 import NIOHTTP2
@@ -17,6 +18,7 @@ final class MessageLimit: ChannelDuplexHandler {
     private static let prefixBytes = 5
     /// RESOURCE_EXHAUSTED.
     private static let statusCode = "8"
+    private static let senderPeriod = TimeAmount.seconds(15)
 
     private let bytesMax: Int
     /// Bytes seen of the prefix of the next message.
@@ -26,6 +28,11 @@ final class MessageLimit: ChannelDuplexHandler {
     private var left = 0
     private var hasSentHeaders = false
     private var isOver = false
+    private var messageCount: UInt64 = 0
+    /// The call has asked for more since the last frame.
+    private var isReading = false
+    private var unfinished = UnfinishedRequest()
+    private var senderCheck: Scheduled<Void>?
 
     init(bytesMax: Int) {
         self.bytesMax = bytesMax
@@ -39,7 +46,31 @@ final class MessageLimit: ChannelDuplexHandler {
         {
             return refuse(length, context)
         }
+        isReading = false
+        if left > 0, senderCheck == nil { watchSender(context) }
         context.fireChannelRead(data)
+    }
+
+    func read(context: ChannelHandlerContext) {
+        isReading = true
+        context.read()
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        senderCheck?.cancel()
+        senderCheck = nil
+    }
+
+    private func watchSender(_ context: ChannelHandlerContext) {
+        senderCheck = context.eventLoop.assumeIsolated().scheduleTask(in: Self.senderPeriod) { [self] in
+            senderCheck = nil
+            guard left > 0, context.channel.isActive else { return }
+            if unfinished.isOverdue(isReading ? messageCount : nil, now: context.eventLoop.now) {
+                context.close(promise: nil)
+            } else {
+                watchSender(context)
+            }
+        }
     }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
@@ -67,6 +98,7 @@ final class MessageLimit: ChannelDuplexHandler {
             guard prefixSeen == Self.prefixBytes else { continue }
             if Int(length) > bytesMax { return length }
             (left, prefixSeen, length) = (Int(length), 0, 0)
+            messageCount &+= 1
         }
         return nil
     }

@@ -49,6 +49,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     private var exchanges: [Exchange] = []
     /// The newest request's body has not ended.
     private var isReading = false
+    /// When that body has to end; nil before its first part. Hummingbird ends a slow head, and silence.
+    private var bodyDeadline: NIODeadline?
     private var drainedBytes = 0
     private var drainUntil = NIODeadline.distantFuture
     private var lastRead = NIODeadline.now()
@@ -72,8 +74,11 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
                 Exchange(
                     isHead: head.method == .HEAD, keepsAlive: head.isKeepAlive, isOld: isOld,
                     expectsContinue: !isOld && head.headers.contains(name: "Expect")))
-        case .body: break
-        case .end: isReading = false
+        case .body:
+            let now = context.eventLoop.now
+            if let bodyDeadline, now > bodyDeadline { return context.close(promise: nil) }
+            bodyDeadline = bodyDeadline ?? now + ConnectionLimits.requestTimeMax
+        case .end: (isReading, bodyDeadline) = (false, nil)
         }
         context.fireChannelRead(data)
     }

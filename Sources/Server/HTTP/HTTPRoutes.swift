@@ -36,15 +36,17 @@ struct HTTPRoutes: Sendable {
     let authenticator: Authenticator
     /// Where clients reach this node, by listener.
     let addresses: [(listener: String, address: String)]
+    let exposure: Exposure?
 
     init(
         store: any KeyValueService, node: any NodeStatusService, hashes: any StateHashService,
         cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         metrics: @escaping @Sendable () -> String,
         pending: PendingRequests, operations: HTTPOperations = HTTPOperations(), authenticator: Authenticator = .off,
-        addresses: [(listener: String, address: String)] = []
+        addresses: [(listener: String, address: String)] = [], exposure: Exposure? = nil
     ) {
         self.addresses = addresses
+        self.exposure = exposure
         self.store = store
         self.node = node
         self.hashes = hashes
@@ -73,6 +75,7 @@ extension HTTPRoutes {
         body.write("commit", StrataVersion.commit)
         body.write("featureLevel", UInt64(status.featureLevel))
         body.write("disk", status.disk.rawValue)
+        exposure?.write(to: &body)
         if !addresses.isEmpty {
             body.write(
                 "addresses",

@@ -33,6 +33,7 @@ struct HTTPServer: Service {
         pending: PendingRequests, group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
         authenticator: Authenticator = .off, routes: [(HTTPRouteTable) -> Void] = [],
         requests: RequestMetrics = RequestMetrics(), addresses: [(listener: String, address: String)] = [],
+        connections: ConnectionGate = ConnectionGate(), exposure: Exposure? = nil,
         metrics: @escaping @Sendable () -> String,
         onListening: @escaping @Sendable (Int) async -> Void = { _ in }
     ) {
@@ -43,9 +44,10 @@ struct HTTPServer: Service {
         application = Application(
             responder: HTTPRoutes(
                 store: store, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
-                operations: HTTPOperations(requests), authenticator: authenticator, addresses: addresses
+                operations: HTTPOperations(requests), authenticator: authenticator, addresses: addresses,
+                exposure: exposure
             ).responder { table in for add in routes { add(table) } },
-            server: HTTPServerBuilder { HTTPConnections(responder: $0, metrics: requests.http) },
+            server: HTTPServerBuilder { HTTPConnections(responder: $0, metrics: requests.http, gate: connections) },
             configuration: configuration,
             onServerRunning: { channel in
                 // Fails only on a channel that is closed already.
@@ -70,8 +72,10 @@ struct HTTPServer: Service {
 private struct HTTPConnections: ServerChildChannel {
     private let http: HTTP1Channel
     private let metrics: ConnectionMetrics
+    private let gate: ConnectionGate
 
-    init(responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics) {
+    init(responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics, gate: ConnectionGate) {
+        self.gate = gate
         self.metrics = metrics
         http = HTTP1Channel(
             responder: responder,
@@ -89,6 +93,7 @@ private struct HTTPConnections: ServerChildChannel {
             let codec = try pipeline.handler(type: HTTP1ToHTTPServerCodec.self)
             try pipeline.addHandler(HTTPConnectionHandler(), position: .before(codec))
             try ConnectionMeter.install(on: channel, metrics)
+            try gate.accept(channel, on: .http)
             return value
         }
     }

@@ -92,6 +92,7 @@ final class RESPConnection: ChannelDuplexHandler {
 
     private var watchdog: RepeatedTask?
     private var sequenceAtLastCheck: UInt64?
+    private var unfinished = UnfinishedRequest()
     /// When the requests that are being started were looked at, on the monotonic clock.
     private var now: UInt64 = 0
     private var deadline: Scheduled<Void>?
@@ -183,8 +184,10 @@ extension RESPConnection {
     }
 
     /// A completion is owed within the engine's own deadlines. If the oldest one does not come, the connection must not
-    /// wait for ever: its fate is unknown, and the client is told so.
+    /// wait for ever: its fate is unknown, and the client is told so. Also ends a client that sends too slowly.
     private func checkProgress() {
+        let awaited = slots.isEmpty && !isStalled && parser.bufferedBytes > 0 ? headSequence : nil
+        if let context, unfinished.isOverdue(awaited, now: context.eventLoop.now) { return context.close(promise: nil) }
         guard stage == .open, let head = slots.first, head.reply == nil else {
             sequenceAtLastCheck = nil
             return

@@ -12,12 +12,13 @@ struct RESPListener: Service {
     let group: any EventLoopGroup
     let requests: RequestMetrics
     let diagnostics: Diagnostics
+    var connections = ConnectionGate()
     let logger: Logger
 
     func run() async throws {
         let server = try await RESPServer.start(
             host: address.host, port: address.port, group: group, service: store, status: status,
-            requests: requests, diagnostics: diagnostics)
+            requests: requests, diagnostics: diagnostics, gate: connections)
         logger.info("RESP is listening", metadata: ["port": "\(server.port)"])
         try? await gracefulShutdown()
         await server.close()

@@ -76,12 +76,13 @@ final class RESPServer: Sendable {
     ///   - connectionsMax: one more is told so and closed.
     ///   - requests: counts what clients do.
     ///   - diagnostics: told when connections can't be accepted.
+    ///   - gate: limits the connections, and gives them TLS.
     /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
     static func start(
         host: String, port: Int, group: any EventLoopGroup, service: any KeyValueService,
         status: any NodeStatusService, connectionsMax: Int = RESPLimits.connectionsMax,
         requests: RequestMetrics = RequestMetrics(),
-        diagnostics: Diagnostics = Diagnostics()
+        diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate()
     ) async throws -> RESPServer {
         let connections = Connections(most: connectionsMax)
         let operations = RESPOperations(requests)
@@ -104,6 +105,7 @@ final class RESPServer: Sendable {
             .childChannelInitializer { [mailboxes] channel in
                 channel.eventLoop.makeCompletedFuture {
                     guard connections.admit(channel) else {
+                        try gate.accept(channel, on: .resp)
                         let refusal = LastWords("-ERR max number of clients reached\r\n")
                         return try channel.pipeline.syncOperations.addHandler(refusal)
                     }
@@ -111,6 +113,7 @@ final class RESPServer: Sendable {
                         preconditionFailure("a connection was put on a loop outside the listener's group")
                     }
                     try ConnectionMeter.install(on: channel, requests.resp)
+                    try gate.accept(channel, on: .resp)
                     try channel.pipeline.syncOperations.addHandler(
                         RESPConnection(
                             service: service, status: status, mailbox: mailbox, id: connections.nextID(),

@@ -1,5 +1,5 @@
-// Counts a front end's connections and their bytes. It stands next to the socket, where a read or a write is as large
-// as it ever gets, so that it costs two additions each. It never touches what passes.
+// Counts a front end's connections and their bytes. It stands next to the socket or to TLS, where a read or a write
+// is as large as it ever gets, so that it costs two additions each. It never touches what passes.
 import NIOCore
 import Telemetry
 

@@ -15,11 +15,18 @@ final class NodeMetrics: Sendable {
     private let logSyncs: Telemetry.Counter
     private let turns: Histogram
     private let switches: Switches
+    private let connections: ConnectionGate?
+    private let exposure: Exposure?
     /// Of the front ends.
     let requests: RequestMetrics
 
-    init(switches: Switches, tracer: TraceFile? = nil, logger: Logger? = nil) {
+    init(
+        switches: Switches, connections: ConnectionGate? = nil, exposure: Exposure? = nil, tracer: TraceFile? = nil,
+        logger: Logger? = nil
+    ) {
         self.switches = switches
+        self.connections = connections
+        self.exposure = exposure
         requests = RequestMetrics(logger: logger, tracer: tracer)
         logWrites = registry.histogram(
             "strata_log_write_seconds", help: "One write of log entries with its sync, as the log writer sees it.")
@@ -61,6 +68,8 @@ final class NodeMetrics: Sendable {
         writeSums(groups, to: &text)
         write(gate.outages, to: &text)
         requests.write(to: &text)
+        connections?.write(to: &text)
+        exposure?.write(to: &text)
         Self.writeMemory(gate.storeMemory, groups: groups, to: &text)
         ProcessMetrics.write(to: &text)
         host.write(to: &text)

@@ -6,9 +6,11 @@
 // refuse a connection by throwing: the gRPC and HTTP libraries have built its async channel by then, and one that is
 // dropped unused ends the process. It closes the connection as soon as it is active instead.
 import GRPCCore
+import GRPCNIOTransportHTTP2
 import NIOCore
 import Synchronization
 import Telemetry
+import X509
 
 /// Accepts the connections of all listeners, and finds the connection of a request.
 final class ConnectionGate: Sendable {
@@ -34,7 +36,8 @@ final class ConnectionGate: Sendable {
     private let table: Mutex<ConnectionTable>
     private let drops = Mutex<[ConnectionDrop: Int]>([:])
 
-    init(certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits()) {
+    init(certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits())
+    {
         self.certificates = certificates
         self.isSecured = isSecured && certificates?.mode == .require
         table = Mutex(ConnectionTable(limits: limits))
@@ -50,7 +53,8 @@ final class ConnectionGate: Sendable {
             awaitsAuthentication: isSecured)
         let key = ObjectIdentifier(channel)
         var ends: Ends?
-        if listener == .grpc, let remote = Self.name(channel.remoteAddress), let local = Self.name(channel.localAddress) {
+        if listener == .grpc, let remote = Self.name(channel.remoteAddress), let local = Self.name(channel.localAddress)
+        {
             ends = Ends(remote: remote, local: local)
         }
         index.withLock { [ends] index in
@@ -85,10 +89,14 @@ final class ConnectionGate: Sendable {
     /// The connection of a gRPC call; nil when it is closed.
     func connection(of context: ServerContext) -> AcceptedConnection? {
         let ends = Ends(remote: context.remotePeer, local: context.localPeer)
-        return index.withLock { $0.byEnds[ends] }
+        let connection = index.withLock { $0.byEnds[ends] }
+        guard let identity = connection?.certificate else { return connection }
+        // A late call of a closed connection must not get the certificate of a new one from the same port.
+        let own = (context.transportSpecific as? HTTP2ServerTransport.Posix.Context)?.peerCertificate
+        return own.flatMap { CertificateIdentity(subject: $0.subject) } == identity ? connection : nil
     }
 
-    private static func name(_ address: SocketAddress?) -> String? {
+    private static func name(_ address: NIOCore.SocketAddress?) -> String? {
         switch address {
         case .v4(let ip): "ipv4:\(ip.host):\(address?.port ?? 0)"
         case .v6(let ip): "ipv6:[\(ip.host)]:\(address?.port ?? 0)"

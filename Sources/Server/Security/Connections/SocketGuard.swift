@@ -1,4 +1,4 @@
-// The handler next to the socket of a node with certificates. It tells TLS from plain text by the first byte, holds a
+// The handler next to the socket of a node with certificates. It tells TLS from plain text by the first bytes, holds a
 // stranger to its deadline and its bytes, and ends a client that does not read. It must never make TLS state for a
 // connection that has sent nothing, and never pass plain text where TLS is required.
 import NIOCore
@@ -14,7 +14,7 @@ final class SocketGuard: ChannelDuplexHandler {
         case authenticated, evicted
     }
 
-    /// The type of the record that begins TLS (RFC 8446 §5.1). None of our protocols begins with this byte.
+    /// The type of the record that begins TLS (RFC 8446 §5.1).
     private static let handshakeRecord: UInt8 = 22
 
     private let connection: AcceptedConnection
@@ -76,8 +76,10 @@ final class SocketGuard: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if !hasSpoken, !isDropped {
-            guard let first = unwrapInboundIn(data).readableBytesView.first else { return }
-            begin(isTLS: first == Self.handshakeRecord, context)
+            let bytes = unwrapInboundIn(data).readableBytesView
+            guard !bytes.isEmpty else { return }
+            // The length of a peer's hello may begin with the same byte. Its third is 0, where TLS has its version.
+            begin(isTLS: bytes.first == Self.handshakeRecord && bytes.dropFirst(2).first != 0, context)
         }
         guard !isDropped else { return }
         context.fireChannelRead(data)

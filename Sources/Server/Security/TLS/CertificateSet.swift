@@ -114,7 +114,8 @@ struct CertificateSet: Sendable {
                 "\(source) names '\(leaf.subject)'; this node needs a certificate with "
                     + "OU=\(CertificateIdentity.nodeUnit) and CN=\(expected ?? "<the node's name>")")
         }
-        if let uses = try? leaf.extensions.extendedKeyUsage, !uses.contains(.serverAuth) || !uses.contains(.clientAuth) {
+        if let uses = try? leaf.extensions.extendedKeyUsage, !uses.contains(.serverAuth) || !uses.contains(.clientAuth)
+        {
             throw .configuration("\(source) needs both serverAuth and clientAuth as its extended key usage")
         }
         return name

@@ -72,7 +72,8 @@ final class NodeCertificates: Sendable {
         text.sample("strata_tls_certificate_expiry_seconds", [], state.set.expiry.timeIntervalSince1970)
         text.family("strata_tls_reloads_total", .counter, "Times that the node loaded changed certificate files.")
         text.sample("strata_tls_reloads_total", [], Double(state.reloads))
-        text.family("strata_tls_reload_failed", .gauge, "1 while the files are not usable and the old ones stay in use.")
+        text.family(
+            "strata_tls_reload_failed", .gauge, "1 while the files are not usable and the old ones stay in use.")
         text.sample("strata_tls_reload_failed", [], state.problem == nil ? 0 : 1)
     }
 }
