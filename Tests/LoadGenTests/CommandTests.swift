@@ -13,7 +13,10 @@ import Testing
             #expect(rows.allSatisfy { !$0.name.isEmpty && !$0.text.isEmpty }, "\(topic)")
             #expect(Set(rows.map(\.name)).count == rows.count, "\(topic)")
         }
-        #expect(ListCommand.rows(.switches).map(\.name).sorted() == ["--allocator", "--engine", "--io", "--transport"])
+        #expect(
+            ListCommand.rows(.switches).map(\.name).sorted() == [
+                "--allocator", "--engine", "--io", "--security", "--transport",
+            ])
         #expect(ListCommand.rows(.commands).contains { $0.name == "list" })
         #expect(!ListCommand.rows(.commands).contains { $0.name == "group-member" })
     }

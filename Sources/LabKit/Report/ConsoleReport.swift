@@ -62,6 +62,7 @@ public enum ConsoleReport {
         text +=
             "\(report.nodes) nodes, \(identity.topology) · disk \(identity.backend) · allocator \(identity.allocator)"
         text += " · \(identity.durability) · peers \(identity.transport) · seed \(report.seed)"
+        if let security = identity.security { text += " · security \(security)" }
         if let servers = report.servers { text += " · \(servers.text)" }
         if let floor = report.floor {
             text += "\nfloor: fdatasync 4 KiB min \(NumberText.milliseconds(floor.minimumSeconds)) "

@@ -103,6 +103,8 @@ public struct RunIdentity: Codable, Hashable, Sendable {
     public var transport: String
     /// What the disks were made to do wrong; nil in an honest run.
     public var fault: String?
+    /// `tls`, or `full` for TLS with a user's permissions; nil without security.
+    public var security: String?
 
     public init(
         host: String, backend: String, allocator: String, durability: String, topology: String, engine: String,
@@ -123,7 +125,11 @@ public struct RunIdentity: Codable, Hashable, Sendable {
         [
             ("host", host), ("backend", backend), ("allocator", allocator), ("durability", durability),
             ("topology", topology), ("engine", engine), ("transport", transport),
-        ] + (fault.map { [("fault", $0)] } ?? [])
+        ] + (fault.map { [("fault", $0)] } ?? []) + securityLabels
+    }
+
+    private var securityLabels: [(name: String, value: String)] {
+        security.map { [("security", $0)] } ?? []
     }
 }
 

@@ -13,7 +13,7 @@ struct EmbeddedNode: Sendable {
     let resp: SocketAddress
     let dataFolder: String
     let logPath: String
-    let arguments: [String]
+    var arguments: [String]
     /// Words before its command line.
     var entry: [String] = []
     /// Its wall clock, where that can be set.
@@ -41,11 +41,14 @@ final class EmbeddedCluster {
         var network = NetworkKind.loopback
         /// Whether the nodes' wall clocks can be set; needs a C compiler.
         var hasFalseClocks = false
+        var security = SecurityLevel.off
     }
 
     var nodes: [EmbeddedNode] = []
     /// Between the nodes.
     private(set) var network = ClusterNetwork.loopback
+    /// Nil without security.
+    private(set) var security: EmbeddedSecurity?
     /// Whether the data stays when the cluster is taken down.
     private var keepsData: Bool
     private let options: Options
@@ -74,8 +77,16 @@ final class EmbeddedCluster {
                 try FaultProxy(try EmbeddedCluster.links(ports, options), nodes: options.nodes, seed: options.seed))
         case .namespaces: network = .namespaces(try NamespaceNetwork(nodes: options.nodes))
         }
+        if options.security != .off {
+            security = try EmbeddedSecurity(options.security, folder: options.folder + "/security")
+        }
         for index in 0..<options.nodes {
             var node = try EmbeddedCluster.node(index, ports, options, network)
+            if let security {
+                // Behind the proxy, nodes tell clients the addresses of their links.
+                let links = (0..<options.nodes).map { Self.linkHost(from: $0, to: index) }
+                node.arguments += try security.serverArguments(node: node.name, hosts: [node.grpc.host] + links)
+            }
             if options.hasFalseClocks {
                 let clock = try ClockShift(folder: options.folder, name: node.name)
                 node.clock = clock

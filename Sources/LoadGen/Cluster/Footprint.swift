@@ -68,7 +68,7 @@ final class Footprint: Sendable {
         // Whoever writes a key here is the only one who does.
         options.usesSessions = false
         do throws(ClientError) {
-            client = try StrataClient(endpoints: cluster.grpcEndpoints, options: options)
+            client = try ClusterAccess.current.client(endpoints: cluster.grpcEndpoints, options: options)
         } catch {
             throw .cluster("\(error)")
         }

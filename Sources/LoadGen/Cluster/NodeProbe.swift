@@ -1,8 +1,10 @@
-// Asks a node over HTTP how it is: one short request on a connection of its own, with a deadline. Not for load.
+// Asks a node over HTTP how it is: one short request, with a deadline. Not for load.
 import AsyncHTTPClient
 import Foundation
 import NIOCore
 import NIOHTTP1
+import NIOSSL
+import StrataClient
 
 /// What `/status` says.
 struct NodeReport: Decodable, Hashable, Sendable {
@@ -35,6 +37,8 @@ struct MembersReport: Decodable, Hashable, Sendable {
 
 struct NodeProbe: Sendable {
     let address: SocketAddress
+    /// Nil uses ``ClusterAccess/current``.
+    var access: ClusterAccess?
 
     private static let responseBytesMax = 4 << 20
 
@@ -42,6 +46,7 @@ struct NodeProbe: Sendable {
     static let client: HTTPClient = {
         var configuration = HTTPClient.Configuration()
         configuration.connectionPool.retryConnectionEstablishment = false
+        configuration.httpVersion = .http1Only
         return HTTPClient(configuration: configuration)
     }()
 
@@ -77,19 +82,25 @@ struct NodeProbe: Sendable {
         return problem?.error ?? "\(address) refuses it without a reason"
     }
 
-    private func answer(
+    /// Nil when the node does not answer in time.
+    func answer(
         _ method: String, _ path: String, json: String, seconds: Double
     ) -> (isOK: Bool, body: [UInt8])? {
-        // Nodes come and go, so no connection is kept.
-        guard
+        let access = access ?? .current
+        // Nodes come and go, so no plain connection is kept. With TLS, a handshake for each probe would load the node.
+        var headers: HTTPHeaders = access.tls == nil ? ["Connection": "close"] : [:]
+        if !json.isEmpty { headers.add(name: "Content-Type", value: "application/json") }
+        if let credentials = access.credentials { headers.add(name: "Authorization", value: credentials.authorization) }
+        guard access.mayConnect(to: address),
             let request = try? HTTPClient.Request(
-                url: "http://\(address)\(path)", method: HTTPMethod(rawValue: method),
-                headers: ["Connection": "close"], body: json.isEmpty ? nil : .string(json))
+                url: "\(access.tls == nil ? "http" : "https")://\(address)\(path)",
+                method: HTTPMethod(rawValue: method),
+                headers: headers, body: json.isEmpty ? nil : .string(json), tlsConfiguration: access.tls?.configuration)
         else { return nil }
         let answer = Self.client.execute(
             request: request, delegate: ResponseAccumulator(request: request, maxBodySize: Self.responseBytesMax),
             deadline: .now() + .nanoseconds(Int64(seconds * 1e9)))
         guard let response = try? answer.wait() else { return nil }
-        return (response.status == .ok, response.body.map { Array($0.readableBytesView) } ?? [])
+        return ((200..<300).contains(response.status.code), response.body.map { Array($0.readableBytesView) } ?? [])
     }
 }

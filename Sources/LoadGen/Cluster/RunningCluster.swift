@@ -36,6 +36,7 @@ struct RunningCluster: Sendable {
                 problems.append("\(address): \(error)")
             }
         }
+        if ClusterAccess.current.tls == nil { problems.append("a secured cluster needs --ca-file or --tls") }
         throw .cluster("no cluster answers; is a Server running there? " + problems.joined(separator: "; "))
     }
 

@@ -27,6 +27,9 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Option(help: "How the servers talk to each other: tcp or grpc.")
     var transport: String?
 
+    @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
+    var security = SecurityLevel.off
+
     @Option(help: "Where the data goes.")
     var folder = ".bench-data"
 
@@ -62,7 +65,8 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
         let cluster = try EmbeddedCluster(
             EmbeddedCluster.Options(
                 nodes: nodes, folder: data, keepData: keepData, seed: UInt64(getpid()),
-                serverArguments: switches.flatMap { name, word in word.map { ["--" + name, $0] } ?? [] }),
+                serverArguments: switches.flatMap { name, word in word.map { ["--" + name, $0] } ?? [] },
+                security: security),
             serverExecutable: try EmbeddedCluster.serverExecutable())
         defer {
             cluster.close(keepLogs: keepData)
@@ -70,6 +74,10 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
         }
         do throws(LoadGenError) {
             try cluster.startAll()
+            if let security = cluster.security {
+                ClusterAccess.current = try security.admitClients(to: cluster)
+                StandardError.write("clients need \(ClusterAccess.current.arguments.joined(separator: " "))\n")
+            }
             try announce(cluster, leader: try cluster.waitForLeader())
             while true {
                 try Interruption.check()

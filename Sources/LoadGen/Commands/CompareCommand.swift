@@ -14,7 +14,8 @@ struct CompareCommand: ParsableCommand, DirectCommand {
         abstract: "Measures two or more things in turn and says whether they differ, or whether it is noise.",
         discussion: """
             backends: posix, uring · allocators: system, arena, jemalloc · engines: lsm, hashlog · transports: tcp, \
-            grpc · matrix: backends with allocators · commits A B: release builds of two commits · runs A B: stored \
+            grpc · security: off, tls, full · \
+            matrix: backends with allocators · commits A B: release builds of two commits · runs A B: stored \
             runs · aa: a thing with itself, to see this machine's noise.
 
             The first side is the baseline. Docs/Comparing.md says how to read the result.

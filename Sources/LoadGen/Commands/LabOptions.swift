@@ -43,6 +43,11 @@ struct LabOptions: ParsableArguments {
     @Option(help: "How the servers talk to each other: tcp or grpc.")
     var transport: String?
 
+    @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
+    var security = SecurityLevel.off
+
+    @OptionGroup(title: "A secured cluster that runs already") var access: AccessOptions
+
     @Option(
         help: """
             What the servers' disks do wrong, as their own --fault takes it; for failover also what happens to the \
@@ -93,14 +98,15 @@ struct LabOptions: ParsableArguments {
     var debugOk = false
 
     /// Long names that take a value, for SingleDash.
-    static let valueNames = LiveOptions.valueNames.union(WorkloadOptions.valueNames).union([
-        "endpoints", "nodes", "duration", "clients", "value-size", "trials", "seed", "results",
-        "name", "minutes", "network", "io", "allocator", "engine", "transport", "partitions", "fault",
-        "faults", "slo", "threshold", "from", "rates", "batch", "progress",
-    ])
+    static let valueNames = LiveOptions.valueNames.union(WorkloadOptions.valueNames).union(AccessOptions.valueNames)
+        .union([
+            "endpoints", "nodes", "duration", "clients", "value-size", "trials", "seed", "results",
+            "name", "minutes", "network", "io", "allocator", "engine", "transport", "partitions", "fault",
+            "faults", "slo", "threshold", "from", "rates", "batch", "progress", "security",
+        ])
     static let flagNames: Set<String> = [
         "no-write", "allow-faults", "json", "quick", "no-failover", "keep-data", "strict", "debug-ok", "help",
-        "version",
+        "version", "tls",
     ]
 
     /// The switches as the servers' own command line takes them; the servers check the words.
@@ -163,6 +169,7 @@ struct LabOptions: ParsableArguments {
         plan.progress = progress
         if endpoints != nil, kind == .failover { plan.fault = .transfer }
         plan.name = name
+        plan.security = security
         plan.switches = switches(diskFaults: faults(kind).disk)
         plan.network = try network(needsPartitions: kind == .chaos)
         if kind == .chaos {
@@ -201,6 +208,13 @@ struct LabOptions: ParsableArguments {
                     + "those behind --endpoints have their own switches"
             )
         }
+        if endpoints != nil, security != .off {
+            throw .usage(
+                "--security is for servers that LoadGen starts; with --endpoints give --ca-file and credentials")
+        }
+        if endpoints == nil, let flag = access.arguments.first {
+            throw .usage("\(flag) needs --endpoints; LoadGen secures its own cluster with --security")
+        }
         if allowFaults, endpoints == nil || plan.kind != .failover {
             throw LoadGenError.usage(
                 "--allow-faults is for failover with --endpoints; clusters of LoadGen's own need none")
@@ -234,6 +248,7 @@ struct LabOptions: ParsableArguments {
         guard let endpoints else { return nil }
         let addresses = endpoints.split(separator: ",").map(String.init)
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
+        ClusterAccess.current = try ClusterAccess(arguments: access.arguments)
         return .running(try RunningCluster(endpoints: addresses))
     }
 }

@@ -111,10 +111,12 @@ enum LabRun {
         let nodes = running?.members.count ?? plan.nodes
         // Servers that are still to be started say it later.
         let facts = running?.facts ?? ServerFacts()
-        let identity = RunIdentity(
+        var identity = RunIdentity(
             host: environment.host, backend: facts.backend, allocator: facts.allocator, durability: facts.durability,
             topology: external == nil ? "colocated-\(nodes)" : "external", engine: facts.engine,
             transport: facts.transport, fault: facts.fault)
+        if running != nil { identity.security = ClusterAccess.current.label }
+        if plan.security != .off { identity.security = plan.security.rawValue }
         var report = RunReport(
             run: "", suite: plan.kind.rawValue, name: plan.name, command: plan.command, started: started,
             seed: plan.seed, nodes: nodes, identity: identity, environment: environment)
@@ -128,6 +130,7 @@ enum LabRun {
         var options = EmbeddedCluster.Options(
             nodes: plan.nodes, folder: folder, keepData: plan.keepData, seed: plan.seed ^ UInt64(getpid()),
             serverArguments: plan.switches, network: plan.network)
+        options.security = plan.security
         options.hasFalseClocks =
             plan.kind == .chaos && plan.chaosFaults.contains(where: \.needsFalseClock) && ClockShift.isPossible
         return .embedded(try EmbeddedCluster(options, serverExecutable: server))

@@ -41,7 +41,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
         case .faults:
             LeaderFault.allCases.map { Row("failover --fault \($0.rawValue)", "\($0.victim) is \($0.deed)") }
                 + ChaosFault.allCases.map { Row("chaos --faults \($0.rawValue)", $0.summary) }
-        case .switches: [ComparisonKind.backends, .allocators, .engines, .transports].map(switchRow)
+        case .switches: [ComparisonKind.backends, .allocators, .engines, .transports, .security].map(switchRow)
         case .drivers:
             [
                 Row("Strata, RESP", "keys: suite, search and sweep kv_write, failover, chaos"),

@@ -2,7 +2,7 @@
 
 /// A switch whose positions can be compared; the raw value is its name on the command lines.
 enum ComparedSwitch: String, CaseIterable, Codable, Sendable {
-    case io, allocator, engine, transport
+    case io, allocator, engine, transport, security
 
     /// What the servers run on unless something else is compared.
     var standard: String {
@@ -11,6 +11,7 @@ enum ComparedSwitch: String, CaseIterable, Codable, Sendable {
         case .allocator: "arena"
         case .engine: "lsm"
         case .transport: "tcp"
+        case .security: "off"
         }
     }
 }
@@ -27,7 +28,7 @@ struct ComparisonSide: Hashable, Sendable {
 
 /// What is compared: all but `peers` by `LoadGen compare`, which has a command of its own.
 enum ComparisonKind: String, CaseIterable, Codable, Sendable {
-    case backends, allocators, engines, transports, matrix, commits, runs, aa, peers
+    case backends, allocators, engines, transports, security, matrix, commits, runs, aa, peers
 
     /// The switches that differ between the sides; measurements that depend on none of them are left out.
     var switches: Set<ComparedSwitch> {
@@ -36,6 +37,7 @@ enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .allocators: [.allocator]
         case .engines: [.engine]
         case .transports: [.transport]
+        case .security: [.security]
         case .matrix: [.io, .allocator]
         case .commits, .aa: Set(ComparedSwitch.allCases)
         case .runs, .peers: []
@@ -52,6 +54,7 @@ enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .allocators: return positions(.allocator, ["system", "arena", "jemalloc"])
         case .engines: return positions(.engine, ["lsm", "hashlog"])
         case .transports: return positions(.transport, ["tcp", "grpc"])
+        case .security: return positions(.security, SecurityLevel.allCases.map(\.rawValue))
         case .matrix:
             return ["posix", "uring"].flatMap { io in
                 ["arena", "jemalloc", "system"].map { allocator in

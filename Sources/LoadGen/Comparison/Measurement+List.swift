@@ -3,6 +3,10 @@
 extension Measurement {
     /// Those whose figures can differ between the sides.
     static func all(for kind: ComparisonKind) -> [Measurement] {
+        if kind == .security {
+            let scenarios = ["ingest", "kv_write", "kv_read", failover]
+            return [Measurement(name: "server,", work: .server(options: [], scenarios: scenarios))]
+        }
         let found = disk + stores(isOrdered: kind != .engines) + servers
         return found.filter { !$0.depends.isDisjoint(with: kind.switches) }
     }

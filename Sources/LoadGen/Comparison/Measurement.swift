@@ -41,6 +41,9 @@ struct Measurement: Sendable {
         case server(options: [String], scenarios: [String])
     }
 
+    /// The scenario whose figure is the longest time without an acknowledged write when the leader is killed.
+    static let failover = "failover"
+
     let name: String
     let work: Work
 
@@ -59,7 +62,7 @@ struct Measurement: Sendable {
         case .disk: [(name, .rate)]
         case .storage(let verbs, let counted, _, _):
             verbs.filter(counted.contains).map { ("\(name) \($0)", .rate) } + [("\(name) peak memory", .memory)]
-        case .server(_, let scenarios): scenarios.map { ("\(name) \($0)", .rate) }
+        case .server(_, let scenarios): scenarios.map { ("\(name) \($0)", $0 == Self.failover ? .latency : .rate) }
         }
     }
 
@@ -91,8 +94,11 @@ struct Measurement: Sendable {
             return ["storage"] + verbs + options + positions([.io, .allocator, .engine]) + [
                 "--num=\(Int(Double(keys) * size.keyShare))", "--seed=\(seed)", "--db=\(folder)/store", "--no-write",
             ]
-        case .server(let options, _):
-            return ["suite", "quick", "--no-failover"] + options + positions(ComparedSwitch.allCases) + [
+        case .server(let options, let scenarios):
+            // Older commits don't know --security.
+            let switches = ComparedSwitch.allCases.filter { $0 != .security || side.changed[$0] != nil }
+            let faults = scenarios.contains(Self.failover) ? "--trials=1" : "--no-failover"
+            return ["suite", "quick", faults] + options + positions(switches) + [
                 "--duration=\(size.serverSeconds)", "--seed=\(seed)", "--results=\(folder)",
             ]
         }
@@ -115,11 +121,14 @@ struct Measurement: Sendable {
         case .server(_, let scenarios):
             let report = try Self.report(below: folder)
             let ran = report.identity
-            let positions = [ran.backend, ran.allocator, ran.engine, ran.transport]
+            let positions = [ran.backend, ran.allocator, ran.engine, ran.transport, ran.security ?? "off"]
             try check(
                 positions == ComparedSwitch.allCases.map(side.position), ran: positions.joined(separator: " "), side)
             figures = scenarios.map { name in
-                report.scenarios.first { $0.scenario == name }?.operationsPerSecond
+                if name == Self.failover {
+                    return report.failover?.trials.first { !$0.censored }.map { $0.gapSeconds * 1000 }
+                }
+                return report.scenarios.first { $0.scenario == name }?.operationsPerSecond
             }
         }
         let missing = zip(rows, figures).filter { ($0.1 ?? 0) <= 0 }.map(\.0.name)

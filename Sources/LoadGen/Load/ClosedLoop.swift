@@ -179,9 +179,12 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         case .closed:
             return
         case .connecting:
-            guard connection.finishConnecting() else { return fail(slot, now) }
-            poller.watch(slot, connection.descriptor, wantsWrite: false)
-            start(slot, now)
+            guard connection.finishConnecting() else {
+                if let refusal = connection.refusal { note(refusal) }
+                return fail(slot, now)
+            }
+            poller.watch(slot, connection.descriptor, wantsWrite: connection.hasUnsentBytes)
+            if connection.state == .open { start(slot, now) }
         case .open:
             if connection.hasUnsentBytes {
                 guard connection.flush() else { return fail(slot, now) }

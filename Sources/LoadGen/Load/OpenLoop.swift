@@ -267,9 +267,12 @@ struct OpenLoop: ~Copyable {
         case .closed:
             return
         case .connecting:
-            guard connection.finishConnecting() else { return fail(slot, now) }
-            poller.watch(slot, connection.descriptor, wantsWrite: false)
-            release(slot)
+            guard connection.finishConnecting() else {
+                if let refusal = connection.refusal { note(refusal) }
+                return fail(slot, now)
+            }
+            poller.watch(slot, connection.descriptor, wantsWrite: connection.hasUnsentBytes)
+            if connection.state == .open { release(slot) }
         case .open:
             if connection.hasUnsentBytes {
                 guard connection.flush() else { return fail(slot, now) }

@@ -5,7 +5,7 @@ import StrataClient
 func withStrataClient<Value>(
     _ endpoints: [String], options: ClientOptions = ClientOptions(), _ body: (StrataClient) async throws -> Value
 ) async throws -> Value {
-    let client = try StrataClient(endpoints: endpoints, options: options)
+    let client = try ClusterAccess.current.client(endpoints: endpoints, options: options)
     do {
         let value = try await body(client)
         await client.close()

@@ -1,6 +1,9 @@
 // One non-blocking connection: bytes out, replies in, of the Redis protocol or of what the peers speak. Knows nothing
 // of operations, keys or clocks; it must not block and must not allocate once its buffers have their size.
+// Only the TLS library allocates for each request.
 import Glibc
+import NIOSSL
+import StrataClient
 
 /// Owned by one event loop thread; not for sharing.
 final class RESPConnection {
@@ -16,12 +19,20 @@ final class RESPConnection {
     private var incoming: UnsafeMutableRawBufferPointer
     private var incomingStart = 0
     private var incomingEnd = 0
+    private var tls: TLSSession?
+    private let access = ClusterAccess.current
+    private var address: SocketAddress?
+    /// The socket is connected, and the answer to the greeting has not come yet.
+    private var isGreeting = false
+    /// Why a certificate or the credentials were last refused.
+    private(set) var refusal: String?
 
     static let incomingBytesMax = RESPParser.bulkBytesMax + RESPParser.lineBytesMax
 
     /// - Parameter requestBytesMax: the largest request that will be written; the outgoing buffer holds one.
     init(requestBytesMax: Int, incomingBytes: Int = 4096) {
-        outgoing = .allocate(byteCount: requestBytesMax, alignment: 16)
+        let greetingBytes = access.respGreeting?.count ?? 0
+        outgoing = .allocate(byteCount: max(requestBytesMax, greetingBytes), alignment: 16)
         incoming = .allocate(byteCount: incomingBytes, alignment: 16)
     }
 
@@ -34,21 +45,55 @@ final class RESPConnection {
     /// Begins to connect. False when that failed at once; errno says why.
     func connect(to address: SocketAddress) -> Bool {
         close()
+        guard access.mayConnect(to: address) else { return false }
+        self.address = address
         descriptor = address.beginConnect()
         state = descriptor >= 0 ? .connecting : .closed
         return descriptor >= 0
     }
 
-    /// Called when a connecting socket became writable. False when the connection could not be made.
+    /// Called when a connecting socket is ready. False when the connection could not be made. With TLS or credentials
+    /// the state stays `connecting` until the server has accepted them.
     func finishConnecting() -> Bool {
+        if isGreeting { return continueGreeting() }
         var code: Int32 = 0
         var size = socklen_t(MemoryLayout<Int32>.size)
         guard getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0, code == 0 else {
             close()
             return false
         }
-        state = .open
-        return true
+        guard let greeting = access.respGreeting, let address else {
+            state = .open
+            return true
+        }
+        if let context = access.context {
+            tls = try? TLSSession(socket: descriptor, to: address, context: context)
+            guard tls != nil else { return false }
+        }
+        isGreeting = true
+        compose { buffer in
+            buffer.copyBytes(from: greeting)
+            return greeting.count
+        }
+        return flush()
+    }
+
+    private func continueGreeting() -> Bool {
+        let isAlive = receive() && flush()
+        if let error = tls?.failure, let address {
+            refusal = ClientError.tlsRefusal(error, by: "\(address)")?.description
+        }
+        switch nextReply() {
+        case .incomplete: return isAlive
+        case .malformed: return false
+        case .reply(let reply):
+            if reply.kind == .error { refusal = String(decoding: reply.payload, as: UTF8.self) }
+            guard reply.kind == .status else { return false }
+            consume(reply)
+            isGreeting = false
+            state = .open
+            return isAlive
+        }
     }
 
     func close() {
@@ -56,6 +101,8 @@ final class RESPConnection {
             Glibc.close(descriptor)
         }
         descriptor = -1
+        tls = nil
+        isGreeting = false
         state = .closed
         outgoingStart = 0
         outgoingEnd = 0
@@ -63,17 +110,19 @@ final class RESPConnection {
         incomingEnd = 0
     }
 
-    var hasUnsentBytes: Bool { outgoingStart < outgoingEnd }
+    var hasUnsentBytes: Bool { tls?.hasUnsentBytes ?? (outgoingStart < outgoingEnd) }
 
     /// Lets `write` put one request into the empty outgoing buffer; it returns how many bytes it wrote.
     func compose(_ write: (UnsafeMutableRawBufferPointer) -> Int) {
         precondition(!hasUnsentBytes, "one request at a time: the last one is not sent yet")
         outgoingStart = 0
         outgoingEnd = write(outgoing)
+        tls?.write(UnsafeRawBufferPointer(rebasing: outgoing[..<outgoingEnd]))
     }
 
     /// Sends what the socket takes. False when the connection is broken.
     func flush() -> Bool {
+        if let tls { return tls.flush() }
         while outgoingStart < outgoingEnd {
             let count = send(
                 descriptor, outgoing.baseAddress! + outgoingStart, outgoingEnd - outgoingStart,
@@ -89,6 +138,7 @@ final class RESPConnection {
 
     /// Reads once. False when the peer closed or the connection is broken.
     func receive() -> Bool {
+        if let tls { return tls.receive(append) }
         makeRoom()
         while true {
             let count = recv(descriptor, incoming.baseAddress! + incomingEnd, incoming.count - incomingEnd, 0)
@@ -120,6 +170,20 @@ final class RESPConnection {
             incomingStart = 0
             incomingEnd = 0
         }
+    }
+
+    /// Adds decrypted bytes. False when the server has sent more than the longest reply.
+    private func append(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard incomingEnd - incomingStart + bytes.count <= Self.incomingBytesMax else { return false }
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            makeRoom()
+            let part = UnsafeRawBufferPointer(rebasing: rest.prefix(incoming.count - incomingEnd))
+            UnsafeMutableRawBufferPointer(rebasing: incoming[incomingEnd...]).copyMemory(from: part)
+            incomingEnd += part.count
+            rest = rest.dropFirst(part.count)
+        }
+        return true
     }
 
     private func makeRoom() {

@@ -78,7 +78,7 @@ enum GroupScenario {
     static func run(
         _ plan: GroupPlan, live: LiveCounters
     ) async throws -> (results: [ScenarioResult], firstError: String?) {
-        let client = try StrataClient(endpoints: plan.endpoints)
+        let client = try ClusterAccess.current.client(endpoints: plan.endpoints)
         do {
             try await client.createTopic(plan.name, partitions: plan.members)
             try await fill(plan, client)

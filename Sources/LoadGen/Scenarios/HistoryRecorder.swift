@@ -34,7 +34,7 @@ final class HistoryRecorder: Sendable {
 
     /// Reads and writes until ``stop()``.
     func run(endpoints: [String], seed: UInt64) async throws {
-        let client = try StrataClient(endpoints: endpoints)
+        let client = try ClusterAccess.current.client(endpoints: endpoints)
         await withTaskGroup(of: Void.self) { group in
             for number in 0..<Self.clients {
                 group.addTask { await self.work(client, SeededRandom(seed: seed, stream: 9000 + UInt64(number))) }

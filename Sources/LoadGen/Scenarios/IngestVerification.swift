@@ -13,7 +13,7 @@ enum IngestVerification {
     ) async throws -> VerificationResult {
         var options = ClientOptions()
         options.requestTimeout = requestTimeout
-        let client = try StrataClient(endpoints: plan.endpoints, options: options)
+        let client = try ClusterAccess.current.client(endpoints: plan.endpoints, options: options)
         var result = result
         do {
             try await IngestScenario.waitForLeaders(plan.topic, partitions: plan.partitions, client)

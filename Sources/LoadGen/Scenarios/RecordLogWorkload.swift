@@ -93,7 +93,7 @@ final class RecordLogWorkload: Sendable {
     ) async throws {
         var options = ClientOptions()
         options.requestTimeout = requestTimeout
-        let client = try StrataClient(endpoints: endpoints, options: options)
+        let client = try ClusterAccess.current.client(endpoints: endpoints, options: options)
         do {
             try await body(client)
         } catch {

@@ -33,7 +33,7 @@ final class SessionWorkload: Sendable {
     func run(endpoints: [String]) async throws {
         var options = ClientOptions()
         options.requestTimeout = .seconds(30)
-        let client = try StrataClient(endpoints: endpoints, options: options)
+        let client = try ClusterAccess.current.client(endpoints: endpoints, options: options)
         await withTaskGroup(of: Void.self) { group in
             for number in 0..<Self.clients { group.addTask { await self.work(client, number) } }
         }
@@ -67,7 +67,7 @@ final class SessionWorkload: Sendable {
 
     /// Reads the counters back; after ``run(endpoints:)`` has returned.
     func verdict(endpoints: [String]) async throws -> SessionVerdict {
-        let client = try StrataClient(endpoints: endpoints)
+        let client = try ClusterAccess.current.client(endpoints: endpoints)
         var verdict = SessionVerdict()
         for (number, counter) in counters.withLock({ $0 }).enumerated() {
             let bytes = try await client.get(key(number)) ?? Array("0".utf8)

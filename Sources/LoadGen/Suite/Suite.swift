@@ -173,6 +173,7 @@ final class Suite {
     private func start(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         progress.begin("start", "\(plan.nodes) server processes", seconds: 2, live: nil)
         try cluster.startAll()
+        if let security = cluster.security { ClusterAccess.current = try security.admitClients(to: cluster) }
         let leader = try cluster.waitForLeader()
         watchNodes()
         if plan.runsScenarios || plan.kind == .run { elections = ElectionWatch(cluster.nodes.map(\.probe)) }

@@ -43,6 +43,8 @@ struct SuitePlan: Hashable, Sendable {
     var progress = ProgressStyle.auto
     /// Further arguments of each server: the positions of its switches.
     var switches: [String] = []
+    /// Of the embedded cluster.
+    var security = SecurityLevel.off
     var name: String?
     var command: [String]
 

@@ -99,6 +99,7 @@ extension Suite {
         var line = ["run", workload.workload.rawValue] + WorkloadOptions.shared(in: plan.command)
         line += ["--endpoints", target.grpcEndpoints.joined(separator: ","), "--results", results]
         line += ["--seed", "\(plan.seed &+ UInt64(number))", "--meet", "\(codec.tagText)/\(generators)"]
+        line += ClusterAccess.current.arguments
         if let rate = workload.rate { line += ["--rate", "\(rate / Double(generators))"] }
         return RunEnvironment.isDebugBuild ? line + ["--debug-ok"] : line
     }

@@ -1,0 +1,97 @@
+// TLS and credentials for the cluster under load. One process loads one cluster at a time, so all its clients and
+// probes share them. They are never sent to Prometheus, and never written into a result.
+import ArgumentParser
+import NIOSSL
+import StrataClient
+import Synchronization
+
+/// The flags for a secured cluster, as Server's commands have them.
+struct AccessOptions: ParsableArguments, SecurityFlags {
+    /// Long names that take a value, for SingleDash.
+    static let valueNames = ["ca-file", "cert-file", "key-file", "user", "password-file", "token-file"]
+
+    @Flag(help: "Connect with TLS, and trust the system's authorities.")
+    var tls = false
+    @Option(help: "Connect with TLS, and trust the authorities in this PEM file.")
+    var caFile: String?
+    @Option(help: "A user's certificate, as a PEM file.")
+    var certFile: String?
+    @Option(help: "The private key of that certificate, as a PEM file.")
+    var keyFile: String?
+    @Option(help: "The user who signs in with a password.")
+    var user: String?
+    @Option(help: "A file whose first line is that user's password.")
+    var passwordFile: String?
+    @Option(help: "A file whose first line is a token.")
+    var tokenFile: String?
+
+    /// The flags that were given.
+    var arguments: [String] {
+        let values = zip(Self.valueNames, [caFile, certFile, keyFile, user, passwordFile, tokenFile])
+        return (tls ? ["--tls"] : []) + values.compactMap { name, value in value.map { "--\(name)=\($0)" } }
+    }
+}
+
+/// What a client needs to be let in. The empty value connects in plain text, without credentials.
+struct ClusterAccess: Sendable {
+    private(set) var tls: ClientTLS?
+    var credentials: Credentials?
+    /// For RESP connections.
+    private(set) var context: NIOSSLContext?
+    /// The flags that give another LoadGen process the same access.
+    private(set) var arguments: [String] = []
+    /// The word in a result's identity; nil without security.
+    private(set) var label: String?
+
+    private static let shared = Mutex(ClusterAccess())
+
+    /// The main thread sets it before the load begins.
+    static var current: ClusterAccess {
+        get { shared.withLock { $0 } }
+        set { shared.withLock { $0 = newValue } }
+    }
+
+    init() {}
+
+    /// Reads the files that the flags of ``AccessOptions`` name.
+    init(arguments: [String]) throws(LoadGenError) {
+        self.arguments = arguments
+        do {
+            let flags = try AccessOptions.parse(arguments)
+            let options = try flags.readOptions()
+            tls = options.tls
+            credentials = options.credentials
+            context = try options.tls.map { try NIOSSLContext(configuration: $0.configuration) }
+            let hasUser = options.credentials != nil || flags.certFile != nil
+            if tls != nil { label = (hasUser ? SecurityLevel.full : .tls).rawValue }
+        } catch {
+            throw .usage("\(error)")
+        }
+    }
+
+    /// False when the credentials would cross a network in plain text.
+    func mayConnect(to address: SocketAddress) -> Bool {
+        guard let credentials else { return true }
+        return (try? credentials.checkSending(to: address.host, isEncrypted: tls != nil)) != nil
+    }
+
+    /// A client of the cluster with this access.
+    func client(endpoints: [String], options: ClientOptions = ClientOptions()) throws(ClientError) -> StrataClient {
+        var options = options
+        options.tls = tls
+        options.credentials = credentials
+        return try StrataClient(endpoints: endpoints, options: options)
+    }
+
+    /// The first request of a RESP connection, whose answer shows that the connection is ready; nil if none is needed.
+    var respGreeting: [UInt8]? {
+        let words: [String]
+        switch credentials {
+        case .password(let user, let password): words = ["AUTH", user, password]
+        case .token(let token): words = ["AUTH", token]
+        case nil where tls != nil: words = ["PING"]
+        case nil: return nil
+        }
+        return Array(("*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()).utf8)
+    }
+}
