@@ -26,7 +26,7 @@ final class SentFlag: Sendable {
 
 extension StrataClient {
     /// Metadata of a failed status that a server decided on; without it the failure is the connection's.
-    private static let errorKey = "strata-error"
+    static let errorKey = "strata-error"
     static let leaderKey = "strata-leader-address"
 
     /// The least time that is worth another attempt.
@@ -96,7 +96,6 @@ extension StrataClient {
         if let refusal = ClientError.refusal(error) { return .failed(refusal) }
         if let decided = decided(error, from: address, isIdempotent: isIdempotent) as Attempt<Value>? { return decided }
         let text = "\(address): \(error.message) (\(error.code))"
-        if error.isRateLimit { return .retry(ClientError(.unavailable, text), leader: nil) }
         if error.code == .unimplemented {
             let text =
                 "what answers at \(address) does not know this call: it is of another version, or no Strata server"

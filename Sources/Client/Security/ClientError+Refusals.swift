@@ -3,6 +3,7 @@
 internal import Foundation
 internal import GRPCCore
 internal import NIOSSL
+internal import StrataProtocol
 
 extension ClientError {
     /// Whether the credentials, the permissions or a certificate must change before a request can succeed.
@@ -44,6 +45,7 @@ extension RPCError {
     /// Whether a node refused the call for now, because of a limit. gRPC has the same code for a message that is too
     /// long, which no retry mends.
     var isRateLimit: Bool {
-        code == .resourceExhausted && !message.contains("size")
+        let notStored = "\(Strata_V1_ErrorCode.errorNotEnoughReplicas.rawValue)"
+        return code == .resourceExhausted && metadata[stringValues: StrataClient.errorKey].contains(notStored)
     }
 }
