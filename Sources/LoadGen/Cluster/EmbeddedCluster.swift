@@ -130,6 +130,7 @@ final class EmbeddedCluster {
             "--id", name, "--address", "\(own):\(ports[0])", "--http", "\(own):\(ports[1])", "--resp",
             "\(own):\(ports[2])", "--data", data,
         ]
+        if options.network == .namespaces, options.security != .full { arguments.append("--insecure-listen") }
         let isProxied = options.network == .proxy
         let peers = (0..<options.nodes).filter { $0 != index }.map { other in
             let port = allPorts[other * portsPerNode]

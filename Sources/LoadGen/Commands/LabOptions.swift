@@ -13,6 +13,10 @@ struct LabOptions: ParsableArguments {
     @Option(help: .hidden)
     var scriptedServer: String?
 
+    /// Of `compare security`, which has time for more blocks without the other rows.
+    @Flag(help: .hidden)
+    var headlineOnly = false
+
     @Option(help: "Nodes of the embedded cluster (default: 3).")
     var nodes: Int?
 
@@ -169,6 +173,7 @@ struct LabOptions: ParsableArguments {
         plan.progress = progress
         if endpoints != nil, kind == .failover { plan.fault = .transfer }
         plan.name = name
+        plan.isHeadlineOnly = headlineOnly
         plan.security = security
         plan.switches = switches(diskFaults: faults(kind).disk)
         plan.network = try network(needsPartitions: kind == .chaos)

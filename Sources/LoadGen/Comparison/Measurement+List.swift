@@ -5,7 +5,7 @@ extension Measurement {
     static func all(for kind: ComparisonKind) -> [Measurement] {
         if kind == .security {
             let scenarios = ["ingest", "kv_write", "kv_read", failover]
-            return [Measurement(name: "server,", work: .server(options: [], scenarios: scenarios))]
+            return [Measurement(name: "server,", work: .server(options: ["--headline-only"], scenarios: scenarios))]
         }
         let found = disk + stores(isOrdered: kind != .engines) + servers
         return found.filter { !$0.depends.isDisjoint(with: kind.switches) }

@@ -61,9 +61,11 @@ struct StoredRuns {
         differ("Commit") { $0.environment.shortCommit + ($0.environment.dirty ? " with changes" : "") }
         differ("Host") { "\($0.environment.host), \($0.environment.cpu)" }
         differ("Suite") { $0.suite }
-        for (index, label) in (baseline.first?.identity.labels ?? []).enumerated() where label.name != "host" {
+        // Some labels are optional.
+        var seen: Set = ["host"]
+        for label in (baseline + other).flatMap(\.identity.labels) where seen.insert(label.name).inserted {
             differ(label.name.capitalized) {
-                index < $0.identity.labels.count ? $0.identity.labels[index].value : "none"
+                $0.identity.labels.first { $0.name == label.name }?.value ?? "none"
             }
         }
         let invalid = (baseline + other).filter { !$0.valid }.map(\.run)

@@ -16,7 +16,7 @@ extension Suite {
     /// Everything about the broker, one row after another. Reading needs the topic that ingest wrote.
     func measureBroker() throws(LoadGenError) {
         try ingestRecords()
-        guard let ingest, let written = report.scenarios.last else { return }
+        guard !plan.isHeadlineOnly, let ingest, let written = report.scenarios.last else { return }
         try read(.records, of: ingest.plan)
         try read(.batches, of: ingest.plan)
         try deliver(atMost: written.operationsPerSecond / 2)

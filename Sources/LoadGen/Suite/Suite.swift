@@ -73,7 +73,7 @@ final class Suite {
         if let workload = plan.workload?.workload { return workload.reads || workload.mix != nil ? 4 : 3 }
         if plan.kind == .partitions || plan.kind == .soak { return 2 }
         if plan.kind == .broker { return 3 + Suite.brokerSteps }
-        if plan.runsScenarios { steps += Suite.brokerSteps }
+        if plan.runsScenarios { steps += plan.isHeadlineOnly ? -1 : Suite.brokerSteps }
         if target.cluster != nil { steps += plan.nodes > 2 && plan.injectsFaults ? 2 : 1 }
         return steps
     }
@@ -135,7 +135,7 @@ final class Suite {
                     + "the cluster takes them, and removes them at its end")
             footprint = try Footprint(in: cluster, tag: codec.tagText) { progress.say($0) }
         }
-        if plan.runsScenarios { try skipList() }
+        if plan.runsScenarios, !plan.isHeadlineOnly { try skipList() }
         if let cluster = target.cluster {
             try start(cluster)
             if plan.kind == .partitions { return try manyPartitions(cluster) }

@@ -45,6 +45,8 @@ struct SuitePlan: Hashable, Sendable {
     var switches: [String] = []
     /// Of the embedded cluster.
     var security = SecurityLevel.off
+    /// Leaves out the skip list and the broker's rows behind ingest.
+    var isHeadlineOnly = false
     var name: String?
     var command: [String]
 
