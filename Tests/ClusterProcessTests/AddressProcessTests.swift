@@ -13,6 +13,7 @@ extension ProcessTests {
                 node.peers = []
                 // The last address counts, as with every option.
                 node.extraArguments = ["--address", "0.0.0.0:\(node.grpc)", "--peers", list, "--log-format", "json"]
+                node.extraArguments.append("--insecure-listen")
             }
             return cluster
         }

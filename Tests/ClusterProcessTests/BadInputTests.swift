@@ -23,6 +23,8 @@ extension ProcessTests {
             try refused(["--address", ":7001", "--peers", ":7002,:7002"], status: 1, says: "an address twice")
             try refused(
                 ["--address", "nowhere.invalid:7001"], status: 1, says: "nowhere.invalid", "resolved", "--address")
+            try refused(
+                ["--address", "0.0.0.0:0", "--http", ":0", "--resp", ":0"], status: 1, says: "--insecure-listen")
             try refused(["--advertise", "0.0.0.0:1"], status: 1, says: "--advertise", "host:port")
             try refused(["--log-format", "xml"], status: 1, says: "xml", "text, json")
             try refused(["--log-level", "loud"], status: 1, says: "loud", "info")

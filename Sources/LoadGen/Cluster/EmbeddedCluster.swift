@@ -80,8 +80,15 @@ final class EmbeddedCluster {
         if options.security != .off {
             security = try EmbeddedSecurity(options.security, folder: options.folder + "/security")
         }
+        var launch = options
+        // A namespace's address is beyond loopback. Older servers don't know the flag, and secured ones ignore it.
+        if options.network == .namespaces,
+            CommandCapture.run([serverExecutable, "--help"])?.text.contains("--insecure-listen") != false
+        {
+            launch.serverArguments.append("--insecure-listen")
+        }
         for index in 0..<options.nodes {
-            var node = try EmbeddedCluster.node(index, ports, options, network)
+            var node = try EmbeddedCluster.node(index, ports, launch, network)
             if let security {
                 // Behind the proxy, nodes tell clients the addresses of their links.
                 let links = (0..<options.nodes).map { Self.linkHost(from: $0, to: index) }
@@ -130,7 +137,6 @@ final class EmbeddedCluster {
             "--id", name, "--address", "\(own):\(ports[0])", "--http", "\(own):\(ports[1])", "--resp",
             "\(own):\(ports[2])", "--data", data,
         ]
-        if options.network == .namespaces, options.security != .full { arguments.append("--insecure-listen") }
         let isProxied = options.network == .proxy
         let peers = (0..<options.nodes).filter { $0 != index }.map { other in
             let port = allPorts[other * portsPerNode]

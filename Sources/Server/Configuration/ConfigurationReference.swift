@@ -61,6 +61,10 @@ enum ConfigurationReference {
           address: "0.0.0.0:9092"
           advertise: node1.example:9092
           peers: ["node1.example:9092", "node2.example:9092", "node3.example:9092"]
+          tls:
+            certificate: /etc/strata/node1.pem
+            key: /etc/strata/node1.key
+            authority: /etc/strata/ca.pem
           log:
             level: info
             format: json
@@ -88,6 +92,7 @@ enum ConfigurationReference {
         `address`, `http`, `resp` and `peer.port` say where a node listens, `advertise` where others reach it. The two
         differ when it listens on every address of its machine (`0.0.0.0`, `[::]`) or behind a translated port.
 
+        - A node listens beyond loopback only when it requires TLS and credentials, or with `--insecure-listen`.
         - `--advertise node1.example:9092` tells that address of gRPC, and the same host with their own ports for the
           other listeners. `--advertise node1.example` keeps all ports. `--advertise
           node1.example:9092,peers=10.0.0.1:7004` names one listener apart; the names are `grpc`, `http`, `resp` and

@@ -4,6 +4,7 @@
 import Foundation
 import NIOCore
 import NIOSSL
+import SwiftASN1
 import X509
 
 /// The content of a node's three PEM files.
