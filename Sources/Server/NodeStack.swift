@@ -23,7 +23,7 @@ struct NodeStack {
         let directory = PeerDirectory(
             member: member, expected: configuration.peers.count + 1, isJoining: configuration.isJoining,
             timing: configuration.timing, featureLevel: configuration.featureLevel, run: starts.run,
-            knownRuns: starts.peers, formed: folder.identity.cluster)
+            knownRuns: starts.peers, formed: folder.identity.cluster, certificates: certificates)
         let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem)
         let gate = ServiceGate(directory: directory)
         let fatal = FatalSignal(logger: logger)
@@ -35,8 +35,7 @@ struct NodeStack {
         {
             let listener = try await TCPPeerListener(
                 host: configuration.address.host, port: configuration.peerPort, directory: directory,
-                inbox: runtime.inbox, group: group,
-                logger: logger)
+                inbox: runtime.inbox, connections: connections, group: group, logger: logger)
             directory.tcpAddress =
                 configuration.advertised.addresses[.peers]
                 ?? ListenAddress(host: "", port: listener.port)
@@ -76,6 +75,7 @@ struct NodeStack {
                     logger: logger))
         }
         if let certificates { services.append(CertificateReload(certificates: certificates, logger: logger)) }
+        if certificates != nil { services.append(RemovedPeers(gate: gate, logger: logger)) }
         services.append(RefusalReport(requests: metrics.requests, logger: logger))
         services.append(HandoverService(gate: gate, runtime: runtime, logger: logger))
         self.services = services
@@ -91,7 +91,7 @@ struct NodeStack {
         return GRPCListener(
             address: configuration.address,
             services: [
-                PeerService(directory: directory, inbox: inbox, logger: logger),
+                PeerService(directory: directory, inbox: inbox, connections: connections, logger: logger),
                 BrokerGRPCService(broker: gate, operations: operations),
                 AdminGRPCService(topics: gate, node: { gate.details(of: configuration) }),
                 GroupsGRPCService(groups: gate, operations: operations),

@@ -6,7 +6,7 @@ import Cluster
 enum PeerTransportKind: String, Sendable, CaseIterable {
     /// Client-streaming gRPC calls.
     case grpc
-    /// Length-prefixed frames over plain TCP connections.
+    /// Length-prefixed frames over TCP connections.
     case tcp
 }
 
@@ -45,7 +45,7 @@ enum PeerLimits {
     /// a snapshot that is longer is received as any other frame, with one more copy.
     static let frameReservedBytes = 4 * 1024 * 1024
     /// The first frame of a TCP connection, which says who calls: a stranger gets no more memory than this.
-    static let helloBytesMax = 64 * 1024
+    static let helloBytesMax = 4 * 1024
     /// How long a TCP connection may take to say who calls.
     static let helloSecondsMax: Int64 = 10
     /// Nodes that one handshake may name, and the bytes of each of their texts.

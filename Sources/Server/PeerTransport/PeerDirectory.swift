@@ -64,14 +64,19 @@ final class PeerDirectory: Sendable {
     let featureLevel: UInt32
     /// What comes in from peers.
     let arrivals = PeerArrivals()
+    /// The connections that the removal of a member ends.
+    let connections = OpenPeerConnections()
+    /// With these the node proves its name; nil without TLS.
+    let certificates: NodeCertificates?
     private let state: Mutex<State>
     private let boundAddress = Mutex(ListenAddress(host: "", port: 0))
 
     init(
         member: Member, expected: Int, isJoining: Bool = false, timing: PeerTiming = PeerTiming(),
         featureLevel: UInt32 = FeatureLevel.supported, run: NodeRun? = nil, knownRuns: KnownRuns = KnownRuns(),
-        formed: FormedCluster?
+        formed: FormedCluster?, certificates: NodeCertificates? = nil
     ) {
+        self.certificates = certificates
         self.featureLevel = featureLevel
         self.timing = timing
         self.run = run

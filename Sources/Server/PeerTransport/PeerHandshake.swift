@@ -31,18 +31,21 @@ struct PeerHandshake: Sendable {
 
     /// - Parameter connection: told of each TCP connection that the client makes.
     func clientTransport(
-        to address: ListenAddress, connection: ClientConnection? = nil
+        to address: ListenAddress, dial: PeerDial, connection: ClientConnection? = nil
     ) throws -> HTTP2ClientTransport.Posix {
         let liveness = liveness
         return try HTTP2ClientTransport.Posix(
-            target: .dns(host: address.host, port: address.port), transportSecurity: .plaintext,
+            target: .dns(host: address.host, port: address.port),
+            transportSecurity: dial.isEncrypted ? .customSecure : .plaintext,
             config: .defaults { config in
                 config.connection.flushCoalescing = nil
                 config.backoff.initial = .milliseconds(20)
                 config.backoff.max = .milliseconds(200)
                 config.channelDebuggingCallbacks.onCreateTCPConnection = { channel in
                     connection?.note(channel)
-                    return liveness.applyBeforeConnecting(channel)
+                    return liveness.applyBeforeConnecting(channel).flatMapThrowing {
+                        try dial.secure(channel, alpn: ["h2"])
+                    }
                 }
             })
     }
@@ -57,12 +60,13 @@ struct PeerHandshake: Sendable {
 
     /// Shakes hands on a client of its own and returns as soon as that is done. The client ends by itself, and nobody
     /// waits for it: its shutdown may never end when its server dies in that moment.
-    func shakeHands(at address: ListenAddress) async throws -> GreetedPeer {
+    func shakeHands(at address: ListenAddress, dial: PeerDial) async throws -> GreetedPeer {
         let answer = HandshakeAnswer()
         let task = Task.detached {
             do {
-                try await withGRPCClient(transport: clientTransport(to: address)) { client in
-                    answer.give(.success(try await shakeHands(with: Strata_V1_Peer.Client(wrapping: client))))
+                try await withGRPCClient(transport: clientTransport(to: address, dial: dial)) { client in
+                    let peer = Strata_V1_Peer.Client(wrapping: client)
+                    answer.give(.success(try await shakeHands(with: peer, dial: dial)))
                 }
             } catch {
                 answer.give(.failure(error))
@@ -77,7 +81,7 @@ struct PeerHandshake: Sendable {
 
     /// Asks who is there until both belong to one formed cluster.
     func shakeHands(
-        with peer: Strata_V1_Peer.Client<HTTP2ClientTransport.Posix>
+        with peer: Strata_V1_Peer.Client<HTTP2ClientTransport.Posix>, dial: PeerDial
     ) async throws -> GreetedPeer {
         var options = CallOptions.defaults
         options.waitForReady = false
@@ -92,10 +96,13 @@ struct PeerHandshake: Sendable {
             if let reason = answer.identity.versionRefusal ?? answer.identity.boundsRefusal
                 ?? (answer.refusal.isEmpty ? nil : answer.refusal)
             {
-                throw PeerRefusal(
-                    reason: reason, isFinal: wasFormed && directory.cluster == nil || answer.removed)
+                let isFinal = wasFormed && directory.cluster == nil || answer.removed
+                throw PeerRefusal(reason: reason, isFinal: isFinal && dial.trust.mayDismiss(from: directory.cluster))
             }
             if answer.identity.hasName {
+                if let why = dial.trust.refusal(ofClaim: view.member, in: directory.cluster) {
+                    throw PeerRefusal.certificate(why)
+                }
                 if view.member.id == directory.member.id, view.member.incarnation == directory.member.incarnation {
                     throw PeerRefusal(reason: "this node itself answers there", isFinal: false)
                 }
@@ -118,7 +125,13 @@ struct PeerRefusal: Error, CustomStringConvertible {
     var reason: String
     /// A formed cluster has spoken to a node that has none: waiting can't help.
     var isFinal: Bool
+    var isAboutCertificate = false
     var description: String { reason }
+
+    /// One side does not accept the other's certificate. That is never final: the files may be replaced any moment.
+    static func certificate(_ why: String) -> PeerRefusal {
+        PeerRefusal(reason: why, isFinal: false, isAboutCertificate: true)
+    }
 }
 
 /// The outcome of one handshake, given once and waited for once.

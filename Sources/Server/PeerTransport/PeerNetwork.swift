@@ -3,6 +3,7 @@
 // a hint that the peer may be dead, and built anew after a short random pause. A connection on which nothing is heard
 // any more is kept, and a new one dialled beside it until one of them works: a way that heals must not wait for the
 // timers of the old one.
+import Base
 import Cluster
 import GRPCCore
 import GRPCNIOTransportHTTP2
@@ -47,6 +48,7 @@ final class PeerNetwork: PeerTransport {
     private let connecting = Mutex<Set<ListenAddress>>([])
     /// Of addresses that could not be reached at the last attempt: why.
     private let failures = Mutex<[ListenAddress: String]>([:])
+    private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)
     private let droppedBefore = Atomic<UInt64>(0)
     /// Told when a formed cluster refuses this node, which can't heal by waiting.
@@ -151,7 +153,7 @@ final class PeerNetwork: PeerTransport {
             isSure = failure == nil
             failures.withLock { $0[address] = failure.map(Self.reason) }
             if let refusal = failure as? PeerRefusal {
-                if refusal.reason != lastRefusal {
+                if refusal.reason != lastRefusal, !refusal.isAboutCertificate {
                     logger.warning("a peer refuses this node", metadata: ["peer": "\(address)", "why": "\(refusal)"])
                 }
                 lastRefusal = refusal.reason
@@ -172,9 +174,28 @@ final class PeerNetwork: PeerTransport {
         let link = PeerLink()
         link.start { [self] link in
             if !isSure { try await handshake.probe(address, on: group) }
-            try await connect(to: address, as: link)
+            let dial = PeerDial(directory)
+            do {
+                try await connect(to: address, as: link, dial: dial)
+            } catch {
+                throw explain(error, of: dial, to: address)
+            }
         }
         return link
+    }
+
+    /// Finds out whether a dial has failed for a certificate, and logs that with growing pauses.
+    private func explain(_ error: any Error, of dial: PeerDial, to address: ListenAddress) -> any Error {
+        var refusal = error as? PeerRefusal ?? dial.refusal
+        if (error as? RPCError)?.code == .unauthenticated {
+            refusal = .certificate(
+                "it refuses this node, which needs a certificate with OU=strata-node and CN=\(directory.member.name)")
+        }
+        guard let refusal, refusal.isAboutCertificate else { return error }
+        if refusedCertificates.isWorthALine("\(address)", refusal.reason, now: MonotonicClock.now()) {
+            logger.warning("mutual TLS with a peer failed", metadata: ["peer": "\(address)", "why": "\(refusal)"])
+        }
+        return refusal
     }
 
     /// Stays with a link, and with those that take its place, until the last one has ended.
@@ -213,34 +234,38 @@ final class PeerNetwork: PeerTransport {
         while link.isSilent, !Task.isCancelled {
             let newer = dial(address, isSure: false)
             var events = newer.events.makeAsyncIterator()
-            if case .established = await events.next() { return newer }
+            let event = await events.next()
+            if case .established = event { return newer }
             newer.cancel()
+            if case .ended(let failure) = event, (failure as? PeerRefusal)?.isAboutCertificate == true {
+                try? await Task.sleep(for: Self.refusedPause)
+            }
             try? await Task.sleep(for: .milliseconds(Int.random(in: Self.reconnectMilliseconds)))
         }
         return nil
     }
 
-    private func connect(to address: ListenAddress, as link: PeerLink) async throws {
+    private func connect(to address: ListenAddress, as link: PeerLink, dial: PeerDial) async throws {
         if kind == .tcp {
-            let greeted = try await handshake.shakeHands(at: address)
+            let greeted = try await handshake.shakeHands(at: address, dial: dial)
             if greeted.tcpPort != 0 {
                 guard try await mayReplaceConnection(to: greeted.member.id) else { return }
                 let identity = Strata_V1_PeerIdentity(directory, .itself)
                 let channel = try await TCPPeerChannel(
                     host: greeted.tcpHost.isEmpty ? address.host : greeted.tcpHost, port: greeted.tcpPort,
-                    identity: identity, group: group, liveness: Self.liveness)
+                    identity: identity, dial: dial, group: group, liveness: Self.liveness)
                 return try await serve(channel, to: greeted.member, at: address, as: link)
             }
         }
         let connection = ClientConnection()
         try await withGRPCClient(
-            transport: handshake.clientTransport(to: address, connection: connection)
+            transport: handshake.clientTransport(to: address, dial: dial, connection: connection)
         ) { client in
             let peer = Strata_V1_Peer.Client(wrapping: client)
-            let member = try await handshake.shakeHands(with: peer).member
+            let member = try await handshake.shakeHands(with: peer, dial: dial).member
             guard try await mayReplaceConnection(to: member.id) else { return }
             let identity = Strata_V1_PeerIdentity(directory, .itself)
-            try await withGRPCClient(transport: handshake.clientTransport(to: address)) { snapshotClient in
+            try await withGRPCClient(transport: handshake.clientTransport(to: address, dial: dial)) { snapshotClient in
                 let channel = GRPCPeerChannel(
                     peer: peer, snapshotPeer: Strata_V1_Peer.Client(wrapping: snapshotClient), identity: identity,
                     connection: connection)
@@ -279,7 +304,9 @@ final class PeerNetwork: PeerTransport {
         inbox.post(.connected(member.id), lane: .control)
         link.tell(.established)
         var why = "its connection was closed"
+        let number = directory.connections.add(member.id) { link.cancel() }
         defer {
+            directory.connections.forget(number)
             if release(member.id, link) {
                 inbox.post(.disconnected(member.id), lane: .control)
                 // Of a node that stops it is no news.

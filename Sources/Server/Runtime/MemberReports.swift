@@ -2,8 +2,12 @@
 // answer in time is reported so, and holds nobody up.
 import Cluster
 import Foundation
+import GRPCCore
+import GRPCNIOTransportHTTP2
 import Raft
 import StrataClient
+import StrataProtocol
+import SwiftProtobuf
 
 /// One member's words about itself.
 struct MemberReport: Hashable, Sendable {
@@ -17,23 +21,33 @@ struct MemberReport: Hashable, Sendable {
     /// Asks all members but this node at the same time.
     /// - Parameter own: what this node says of itself.
     /// - Returns: by member; without those that did not answer.
-    static func gather(from members: [Member], own: (id: NodeID, details: NodeDetails)) async -> [NodeID: MemberReport]
+    static func gather(from members: [Member], own: NodeDetails, directory: PeerDirectory) async -> [NodeID:
+        MemberReport]
     {
-        var details = [own.id: own.details]
-        let others = members.filter { $0.id != own.id }
-        if let client = try? StrataClient(endpoints: others.map(\.address)) {
-            await withTaskGroup(of: (NodeID, NodeDetails?).self) { group in
-                for member in others {
-                    group.addTask {
-                        (member.id, try? await client.describeNode(at: member.address, within: patience))
-                    }
-                }
-                for await (id, answer) in group { details[id] = answer }
+        var details = [directory.member.id: own]
+        await withTaskGroup(of: (NodeID, NodeDetails?).self) { group in
+            for member in members where member.id != directory.member.id {
+                group.addTask { (member.id, try? await ask(member, directory)) }
             }
-            // Its connections end by themselves; nobody waits for that.
-            Task.detached { await client.close() }
+            for await (id, answer) in group { details[id] = answer }
         }
         return reports(details)
+    }
+
+    /// Calls as a peer does: under TLS it shows this node's certificate, and accepts only that of the member.
+    private static func ask(_ member: Member, _ directory: PeerDirectory) async throws -> NodeDetails {
+        let transport = try PeerHandshake(directory: directory, liveness: PeerNetwork.liveness)
+            .clientTransport(to: ListenAddress(parsing: member.address), dial: PeerDial(directory, to: member.name))
+        let client = GRPCClient(transport: transport)
+        // Its connection ends by itself; nobody waits for that.
+        Task.detached { try? await client.runConnections() }
+        defer { client.beginGracefulShutdown() }
+        var options = CallOptions.defaults
+        options.waitForReady = false
+        options.timeout = patience
+        let answer = try await Strata_V1_Admin.Client(wrapping: client).describeNode(.init(), options: options)
+        let groups = answer.groups.map { ($0.group, NodeDetails.Position(committed: $0.committed, last: $0.last)) }
+        return NodeDetails(version: answer.version, groups: Dictionary(groups) { $1 }, timeMilliseconds: answer.timeMs)
     }
 
     /// Compares the members with each other: nobody else knows the newest entry of every group.
@@ -77,6 +91,6 @@ extension ServiceGate: ClusterReports {
     }
 
     func reports(from members: [Member]) async -> [NodeID: MemberReport] {
-        await MemberReport.gather(from: members, own: (directory.member.id, ownDetails))
+        await MemberReport.gather(from: members, own: ownDetails, directory: directory)
     }
 }

@@ -82,6 +82,7 @@ final class NodeRuntime: Sendable {
         var access: any AccessService
         var status: NodeStatusReader
         var statuses: StatusTable
+        var topicTable: TopicTable
         var stateHash: any StateHashService
         var backups: any BackupService
         /// Nil while the key-value group is out of service because its files can't be opened.
@@ -127,7 +128,7 @@ final class NodeRuntime: Sendable {
                             keyValue: node.keyValue, broker: node.broker, topics: node.broker,
                             consumerGroups: node.consumerGroups,
                             administration: node.administration, access: node.access,
-                            status: status, statuses: node.statuses,
+                            status: status, statuses: node.statuses, topicTable: topics,
                             stateHash: hashes,
                             backups: NodeBackup(inbox: inbox, blocking: hashing),
                             store: node.store, snapshots: node.host.snapshotCounters,

@@ -1,5 +1,6 @@
 // The receiving side of the gRPC peer transport: lets peers in by their identity and hands their messages to the host.
-// A stranger gets a refusal that names nobody, the log says why; no message of it reaches the host.
+// A stranger gets a refusal that names nobody, the log says why; no message of it reaches the host. Each call
+// checks the certificate of its connection here: no interceptor guards this service.
 import Base
 import Cluster
 import GRPCCore
@@ -12,9 +13,11 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
     let directory: PeerDirectory
     let inbox: HostInbox
     let logger: Logger
+    private let connections: ConnectionGate
     private let refused = RefusedPeers()
 
-    init(directory: PeerDirectory, inbox: HostInbox, logger: Logger) {
+    init(directory: PeerDirectory, inbox: HostInbox, connections: ConnectionGate = ConnectionGate(), logger: Logger) {
+        self.connections = connections
         self.directory = directory
         self.inbox = inbox
         self.logger = logger
@@ -24,6 +27,10 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         request: Strata_V1_HandshakeRequest, context: ServerContext
     ) async throws -> Strata_V1_HandshakeResponse {
         let view = request.identity.view
+        let accepted = connections.connection(of: context)
+        if let why = directory.trust(in: accepted).refusal(ofClaim: view.member, in: directory.cluster) {
+            throw refuseCertificate(of: accepted, why)
+        }
         let level = inbox.featureLevel.load(ordering: .relaxed)
         let tooOld = request.identity.featureRefusal(level).map { PeerRefusalReason(why: $0, told: $0) }
         let refusal =
@@ -34,8 +41,13 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
                 "refused a peer", metadata: ["peer": "\(request.identity.address)", "why": "\(refusal.why)"])
         }
         if refusal == nil {
+            accepted?.markAuthenticated()
             let (member, level) = (view.member.id, request.identity.featureLevel)
-            inbox.post(.run { $0.noteSupport(of: member, level: level) }, lane: .control)
+            // A node that asks to be added chooses its own number, and must not speak for a member by it.
+            let owner = directory.cluster?.membership.member(member)?.member.name
+            if owner == nil || owner == view.member.name {
+                inbox.post(.run { $0.noteSupport(of: member, level: level) }, lane: .control)
+            }
         }
         let cluster = directory.cluster
         return .with {
@@ -51,36 +63,59 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
     func requestVote(
         request: RPCAsyncSequence<Strata_V1_PeerBatch, any Error>, context: ServerContext
     ) async throws -> Strata_V1_PeerSummary {
-        try await receive(request, lane: .control)
+        try await receive(request, lane: .control, context: context)
     }
 
     func appendEntries(
         request: RPCAsyncSequence<Strata_V1_PeerBatch, any Error>, context: ServerContext
     ) async throws -> Strata_V1_PeerSummary {
-        try await receive(request, lane: .bulk)
+        try await receive(request, lane: .bulk, context: context)
     }
 
     func installSnapshot(
         request: RPCAsyncSequence<Strata_V1_PeerBatch, any Error>, context: ServerContext
     ) async throws -> Strata_V1_PeerSummary {
-        try await receive(request, lane: .snapshot)
+        try await receive(request, lane: .snapshot, context: context)
+    }
+
+    /// Logs the reason, and returns an error that tells nothing, not even the version of the protocol.
+    private func refuseCertificate(of connection: AcceptedConnection?, _ why: String) -> RPCError {
+        // Without a connection the caller has gone meanwhile, and nothing is known of its certificate.
+        if let host = connection?.host, refused.isWorthALine("\(host) \(why)", why, now: MonotonicClock.now()) {
+            logger.warning("refused a peer's certificate", metadata: ["from": "\(host)", "why": "\(why)"])
+        }
+        return RPCError(code: .unauthenticated, message: PeerTrust.strangerSentence)
     }
 
     private func receive(
-        _ batches: RPCAsyncSequence<Strata_V1_PeerBatch, any Error>, lane: PeerLane
+        _ batches: RPCAsyncSequence<Strata_V1_PeerBatch, any Error>, lane: PeerLane, context: ServerContext
     ) async throws -> Strata_V1_PeerSummary {
+        let accepted = connections.connection(of: context)
+        let trust = directory.trust(in: accepted)
+        if case .stranger(let why) = trust { throw refuseCertificate(of: accepted, why) }
         var iterator = batches.makeAsyncIterator()
         guard let first = try await iterator.next(), first.hasIdentity else {
             throw RPCError(code: .invalidArgument, message: "the first message of a peer stream says who opened it")
         }
         let view = first.identity.view
+        if let why = trust.refusal(ofLaneFrom: view.member, in: directory.cluster) {
+            throw refuseCertificate(of: accepted, why)
+        }
         if let refusal = first.identity.formRefusal ?? directory.hear(view) {
-            logger.warning(
-                "refused a peer's stream", metadata: ["peer": "\(view.member.name)", "why": "\(refusal.why)"])
+            let name = String(view.member.name.unicodeScalars.prefix(PeerLimits.handshakeTextBytesMax))
+            if refused.isWorthALine(name, refusal.why, now: MonotonicClock.now()) {
+                logger.warning("refused a peer's stream", metadata: ["peer": "\(name)", "why": "\(refusal.why)"])
+            }
             throw RPCError(code: .permissionDenied, message: refusal.told)
         }
+        accepted?.markAuthenticated()
         let peer = view.member.id
         let isReplaced = ReplacedFlag()
+        let number = directory.connections.add(peer) {
+            isReplaced.set()
+            accepted?.close()
+        }
+        defer { directory.connections.forget(number) }
         let connection = directory.arrivals.begin(from: peer, run: view.run, lane: lane) { isReplaced.set() }
         // Behind what came on it: a dead leader's last entries must not make it the leader again.
         defer { if connection.end() { inbox.post(.disconnected(peer), lane: lane) } }
@@ -93,7 +128,7 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
     }
 }
 
-/// Set when a newer stream of the same peer has taken a stream's place.
+/// Set when a newer stream of the same peer has taken a stream's place, or the peer was removed.
 private final class ReplacedFlag: Sendable {
     private let flag = Atomic<Bool>(false)
     var isSet: Bool { flag.load(ordering: .relaxed) }

@@ -1,23 +1,35 @@
 // The control and bulk lanes on their way into their connections. What is small and finds nothing waiting is written by
 // whoever sends it, without waiting for the peer; everything else by the connection's event loop. At any time one of
-// the two writes, never both, or frames would mix.
+// the two writes, never both, or frames would mix. Under TLS only the event loop writes: a write beside it would
+// go out in the clear.
 import Cluster
 import NIOCore
+import NIOSSL
 import Synchronization
 
 /// Both ways into one connection.
 struct LaneWriter: Sendable {
     let channel: any Channel
-    private let socket: FrameSocket
+    /// Nil under TLS.
+    private let socket: FrameSocket?
 
     init(_ channel: any Channel) async throws {
         self.channel = channel
-        socket = try await channel.eventLoop.submit { try FrameSocket.beside(channel) }.get()
+        socket = try await channel.eventLoop.submit { () -> FrameSocket? in
+            // Under TLS too: this chooses the congestion control of the connection.
+            let socket = try FrameSocket.beside(channel)
+            let tls = try? channel.pipeline.syncOperations.context(handlerType: NIOSSLHandler.self)
+            return tls == nil ? socket : nil
+        }.get()
     }
+
+    /// Whether ``writeNow(_:)`` can write anything.
+    var writesDirectly: Bool { socket != nil }
 
     /// Writes as much of a frame as the connection takes at once, on the caller's thread.
     /// - Returns: what is left for the event loop; nil: nothing. After a failure the connection is about to end.
     func writeNow(_ frame: [UInt8]) -> ByteBuffer? {
+        guard let socket else { return PeerFrames.frame(frame, allocator: channel.allocator) }
         do throws(FrameSocket.Failure) {
             let count = try socket.write(frame, sent: 0, waits: false)
             if count == frame.count + FrameSocket.lengthBytes { return nil }
@@ -31,7 +43,9 @@ struct LaneWriter: Sendable {
     }
 
     /// Ends the connection, whoever else holds it.
-    func end() { socket.end() }
+    func end() {
+        if let socket { socket.end() } else { channel.closeAtOnce() }
+    }
 }
 
 /// One write at a time, so that what waits for a slow peer waits here, where a heartbeat can take the place of the one
@@ -85,24 +99,30 @@ final class ControlLane: Sendable {
         for frame in frames.dropLast() { writer.channel.write(frame, promise: nil) }
         writer.channel.writeAndFlush(frames[frames.count - 1]).whenSuccess { [self] in
             guard let next = take() else { return }
-            write(next.map { PeerFrames.frame($0, allocator: writer.channel.allocator) })
+            // A write may succeed at once, so a direct call would recurse for as long as batches keep coming.
+            writer.channel.eventLoop.execute { [self] in
+                write(next.map { PeerFrames.frame($0, allocator: writer.channel.allocator) })
+            }
         }
     }
 
     func end() { writer.end() }
 }
 
-/// Entries on their way to a peer, in order, bounded in bytes. One thread pushes.
+/// Entries on their way to a peer, in order, bounded in bytes. One thread pushes. Under TLS any thread may push, and
+/// snapshots have such a lane too.
 final class BulkLane: Sendable {
     /// Larger batches are copied into the socket by the event loop: the host's thread has other things to do.
     static let directBytesMax = 32 * 1024
 
     private let writer: LaneWriter
+    private let waitingBytesMax: Int
     /// Bytes that the event loop has to write.
     private let waiting = Atomic<Int>(0)
     private let droppedCount = Atomic<UInt64>(0)
 
-    init(_ writer: LaneWriter) {
+    init(_ writer: LaneWriter, waitingBytesMax: Int = PeerLimits.waitingBytesMax(.bulk)) {
+        self.waitingBytesMax = waitingBytesMax
         self.writer = writer
     }
 
@@ -112,11 +132,11 @@ final class BulkLane: Sendable {
     /// Writes a batch or queues it; does not wait.
     func push(_ batch: PeerBatch) {
         let bytes = waiting.load(ordering: .acquiring)
-        guard bytes + batch.byteCount <= PeerLimits.waitingBytesMax(.bulk), writer.channel.isActive else {
+        guard bytes + batch.byteCount <= waitingBytesMax, writer.channel.isActive else {
             droppedCount.wrappingAdd(1, ordering: .relaxed)
             return
         }
-        if bytes == 0, batch.byteCount <= Self.directBytesMax {
+        if bytes == 0, batch.byteCount <= Self.directBytesMax, writer.writesDirectly {
             guard let rest = writer.writeNow(batch.joined) else { return }
             return write(rest.readableBytes) { rest }
         }

@@ -1,7 +1,8 @@
 // The sending side of the TCP transport: one connection for each lane. A small batch goes from the host's thread
 // straight into the socket, which spares it the way over another thread; a large one, and what a slow peer leaves over,
 // is written by the connection's event loop (LaneWriter.swift). The snapshot lane leaves its event loop after the
-// hello; that its peer has closed it shows at the next write, the other lanes show it at once.
+// hello; that its peer has closed it shows at the next write, the other lanes show it at once. Under TLS all
+// three lanes stay on their event loops, which encrypt and write everything.
 import Cluster
 import Glibc
 import NIOCore
@@ -12,16 +13,22 @@ import SwiftProtobuf
 import Synchronization
 
 final class TCPPeerChannel: PeerChannel {
-    /// The lanes that stay on event loops.
+    private enum SnapshotLane {
+        case thread(FrameSender)
+        case eventLoop(BulkLane)
+    }
+
+    /// The connections of the control and bulk lanes.
     private let lanes: [any Channel]
     private let control: ControlLane
     private let bulk: BulkLane
-    private let snapshots: FrameSender
+    private let snapshots: SnapshotLane
     private let snapshotsEnded: EventLoopFuture<Void>
 
     /// Connects all lanes and says who calls.
     init(
-        host: String, port: Int, identity: Strata_V1_PeerIdentity, group: any EventLoopGroup, liveness: SocketLiveness
+        host: String, port: Int, identity: Strata_V1_PeerIdentity, dial: PeerDial, group: any EventLoopGroup,
+        liveness: SocketLiveness
     ) async throws {
         var lanes: [any Channel] = []
         do {
@@ -29,28 +36,42 @@ final class TCPPeerChannel: PeerChannel {
                 let channel = try await ClientBootstrap(group: group)
                     .connectTimeout(liveness.connectTimeout)
                     .channelInitializer { channel in
-                        channel.eventLoop.makeCompletedFuture { liveness.apply(to: channel) }
+                        channel.eventLoop.makeCompletedFuture {
+                            liveness.apply(to: channel)
+                            try dial.secure(channel, alpn: [])
+                        }
                     }
                     .connect(host: host, port: port).get()
                 lanes.append(channel)
                 let hello = try [lane.rawValue] + identity.serializedBytes()
                 try await channel.writeAndFlush(PeerFrames.frame(hello, allocator: channel.allocator))
             }
-            let channel = lanes[Int(PeerLane.snapshot.rawValue)]
-            let socket = try await channel.eventLoop.submit { try FrameSocket.take(from: channel) }.get()
             control = ControlLane(try await LaneWriter(lanes[Int(PeerLane.control.rawValue)]))
             bulk = BulkLane(try await LaneWriter(lanes[Int(PeerLane.bulk.rawValue)]))
-            let ended = lanes[0].eventLoop.makePromise(of: Void.self)
-            snapshotsEnded = ended.futureResult
-            snapshots = FrameSender(
-                socket, name: "strata-send", waitingBytesMax: PeerLimits.waitingBytesMax(.snapshot)
-            ) { ended.succeed() }
+            let made = try await Self.snapshotLane(
+                over: lanes[Int(PeerLane.snapshot.rawValue)], isEncrypted: dial.isEncrypted)
+            snapshots = made.lane
+            snapshotsEnded = made.ended
         } catch {
             for channel in lanes { channel.close(promise: nil) }
             throw error
         }
         lanes.remove(at: Int(PeerLane.snapshot.rawValue))
         self.lanes = lanes
+    }
+
+    private static func snapshotLane(
+        over channel: any Channel, isEncrypted: Bool
+    ) async throws -> (lane: SnapshotLane, ended: EventLoopFuture<Void>) {
+        let bytesMax = PeerLimits.waitingBytesMax(.snapshot)
+        if isEncrypted {
+            let writer = try await LaneWriter(channel)
+            return (.eventLoop(BulkLane(writer, waitingBytesMax: bytesMax)), channel.closeFuture)
+        }
+        let socket = try await channel.eventLoop.submit { try FrameSocket.take(from: channel) }.get()
+        let ended = channel.eventLoop.makePromise(of: Void.self)
+        let sender = FrameSender(socket, name: "strata-send", waitingBytesMax: bytesMax) { ended.succeed() }
+        return (.thread(sender), ended.futureResult)
     }
 
     deinit {
@@ -62,11 +83,21 @@ final class TCPPeerChannel: PeerChannel {
         switch lane {
         case .control: control.push(batch)
         case .bulk: bulk.push(batch)
-        case .snapshot: snapshots.push(batch.joined)
+        case .snapshot:
+            switch snapshots {
+            case .thread(let sender): sender.push(batch.joined)
+            case .eventLoop(let sender): sender.push(batch)
+            }
         }
     }
 
-    var dropped: UInt64 { bulk.dropped + control.dropped + snapshots.dropped }
+    var dropped: UInt64 {
+        let others = bulk.dropped + control.dropped
+        switch snapshots {
+        case .thread(let sender): return others + sender.dropped
+        case .eventLoop(let sender): return others + sender.dropped
+        }
+    }
 
     func isStuck() async -> Bool {
         for lane in lanes where await lane.isStuck() { return true }
@@ -90,6 +121,9 @@ final class TCPPeerChannel: PeerChannel {
         for channel in lanes { channel.close(promise: nil) }
         control.end()
         bulk.end()
-        snapshots.stop()
+        switch snapshots {
+        case .thread(let sender): sender.stop()
+        case .eventLoop(let sender): sender.end()
+        }
     }
 }

@@ -1,6 +1,7 @@
 // The receiving side of the TCP transport. Its port, chosen by the kernel unless it was given, is told to peers in the
 // handshake. A connection says who it is in its first frame and is checked like a handshake; a stranger is cut off and
-// logged.
+// logged. The listener never answers, and under TLS it reads no frame of a caller without a node certificate.
+import Base
 import Cluster
 import Logging
 import NIOCore
@@ -20,10 +21,12 @@ struct TCPPeerListener: Service {
 
     /// Binds on the host of the node's gRPC address.
     init(
-        host: String, port: Int, directory: PeerDirectory, inbox: HostInbox, group: any EventLoopGroup, logger: Logger
+        host: String, port: Int, directory: PeerDirectory, inbox: HostInbox, connections: ConnectionGate,
+        group: any EventLoopGroup, logger: Logger
     ) async throws {
         let snapshots = SnapshotReceivers(inbox: inbox, logger: logger)
         self.snapshots = snapshots
+        let refused = RefusedPeers()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer {
@@ -32,14 +35,16 @@ struct TCPPeerListener: Service {
             .childChannelOption(
                 .recvAllocator,
                 value: AdaptiveRecvByteBufferAllocator(
-                    minimum: 4096, initial: 65_536, maximum: 1_048_576)
+                    minimum: 4096, initial: 4096, maximum: 1_048_576)
             )
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     PeerNetwork.liveness.apply(to: channel)
+                    let accepted = try connections.accept(channel, on: .peers)
                     try channel.pipeline.syncOperations.addHandler(
                         PeerFrameReceiver(
-                            directory: directory, inbox: inbox, snapshots: snapshots, logger: logger))
+                            directory: directory, inbox: inbox, snapshots: snapshots, accepted: accepted,
+                            refused: refused, logger: logger))
                 }
             }
         do {
@@ -57,21 +62,30 @@ struct TCPPeerListener: Service {
 }
 
 /// Frames of one incoming connection on their way to the host. Lives on its event loop; a connection of the snapshot
-/// lane leaves it after the hello.
+/// lane leaves it after the hello, unless it is encrypted.
 final class PeerFrameReceiver: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private let directory: PeerDirectory
     private let inbox: HostInbox
     private let snapshots: SnapshotReceivers
+    private let accepted: AcceptedConnection?
+    private let refused: RefusedPeers
     private let logger: Logger
     private var cutter = PeerFrameCutter(frameBytesMax: PeerLimits.helloBytesMax)
     private var connection: IncomingConnection?
     private var hasLeft = false
+    /// TLS may deliver decrypted bytes after the connection was closed.
+    private var isClosed = false
     /// Ends a connection that does not say who calls.
     private var helloDeadline: Scheduled<Void>?
 
-    init(directory: PeerDirectory, inbox: HostInbox, snapshots: SnapshotReceivers, logger: Logger) {
+    init(
+        directory: PeerDirectory, inbox: HostInbox, snapshots: SnapshotReceivers, accepted: AcceptedConnection? = nil,
+        refused: RefusedPeers = RefusedPeers(), logger: Logger
+    ) {
+        self.accepted = accepted
+        self.refused = refused
         self.directory = directory
         self.inbox = inbox
         self.snapshots = snapshots
@@ -81,7 +95,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         let channel = context.channel
         helloDeadline = context.eventLoop.scheduleTask(in: .seconds(PeerLimits.helloSecondsMax)) {
-            channel.close(promise: nil)
+            channel.closeAtOnce()
         }
     }
 
@@ -90,12 +104,16 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        if isClosed { return }
         var bytes = unwrapInboundIn(data)
         do {
+            if connection == nil, case .stranger(let why) = directory.trust(in: accepted) {
+                throw Refusal(description: why)
+            }
             while !hasLeft, let frame = try cutter.next(&bytes) {
                 guard let connection else {
                     let connection = try admit(frame, context.channel)
-                    if connection.lane == .snapshot {
+                    if connection.lane == .snapshot, accepted?.isEncrypted != true {
                         hasLeft = true
                         snapshots.receive(
                             from: connection.peer, over: try FrameSocket.take(from: context.channel), rest: bytes)
@@ -106,13 +124,19 @@ final class PeerFrameReceiver: ChannelInboundHandler {
                 inbox.post(.received(from: connection.peer, messages: frame), lane: connection.lane)
             }
         } catch {
-            let from = context.remoteAddress.map { "\($0)" } ?? "?"
-            logger.warning("refused a peer's connection", metadata: ["from": "\(from)", "why": "\(error)"])
-            context.close(promise: nil)
+            // Each piece of garbage has another length; they all count as one reason.
+            let kind = (error as? Refusal)?.description ?? "framing"
+            if refused.isWorthALine("\(accepted?.host ?? "?") \(kind)", kind, now: MonotonicClock.now()) {
+                let from = context.remoteAddress.map { "\($0)" } ?? "?"
+                logger.warning("refused a peer's connection", metadata: ["from": "\(from)", "why": "\(error)"])
+            }
+            isClosed = true
+            context.channel.closeAtOnce()
         }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
+        isClosed = true
         // Behind what came on it: a dead leader's last entries must not make it the leader again.
         if let connection, !hasLeft, connection.end() {
             inbox.post(.disconnected(connection.peer), lane: connection.lane)
@@ -121,7 +145,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
+        context.channel.closeAtOnce()
     }
 
     /// Reads the hello. Throws when its sender may not talk.
@@ -129,16 +153,20 @@ final class PeerFrameReceiver: ChannelInboundHandler {
         guard let lane = hello.first.flatMap(PeerLane.init(rawValue:)),
             let identity = try? Strata_V1_PeerIdentity(serializedBytes: Array(hello.dropFirst()))
         else { throw Refusal(description: "it does not speak the peer protocol") }
-        if let reason = identity.formRefusal ?? directory.hear(identity.view) {
-            throw Refusal(description: reason.why)
-        }
         let view = identity.view
+        if let why = directory.trust(in: accepted).refusal(ofLaneFrom: view.member, in: directory.cluster) {
+            throw Refusal(description: why)
+        }
+        if let reason = identity.formRefusal ?? directory.hear(view) { throw Refusal(description: reason.why) }
+        let number = directory.connections.add(view.member.id) { channel.closeAtOnce() }
+        channel.closeFuture.whenComplete { [directory] _ in directory.connections.forget(number) }
         let admitted = directory.arrivals.begin(from: view.member.id, run: view.run, lane: lane) {
-            channel.close(promise: nil)
+            channel.closeAtOnce()
         }
         connection = admitted
         cutter.frameBytesMax = PeerLimits.frameBytesMax
         helloDeadline?.cancel()
+        accepted?.markAuthenticated()
         return admitted
     }
 
