@@ -71,6 +71,8 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
 
+let consolePage = ["html", "css", "js"].map { Resource.embedInCode("Console/Page/console.\($0)") }
+
 func benchmarks(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: name, dependencies: dependencies + [.product(name: "Benchmark", package: "benchmark")],
@@ -192,7 +194,7 @@ let package = Package(
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
             ] + grpc + nio + http2 + httpClient + tls + cryptography,
-            path: "Sources/Server", swiftSettings: settings),
+            path: "Sources/Server", resources: consolePage, swiftSettings: settings),
         .executableTarget(
             name: "LoadGen",
             dependencies: [
@@ -311,7 +313,7 @@ if Context.environment["STRATA_FUZZ"] != nil, let place = package.targets.firstI
     let server = package.targets[place]
     package.targets[place] = .target(
         name: server.name, dependencies: server.dependencies, path: server.path, exclude: ["Main.swift"],
-        swiftSettings: settings)
+        resources: server.resources, swiftSettings: settings)
     package.products.removeAll { $0.name == server.name }
     package.targets.append(
         .executableTarget(

@@ -55,10 +55,12 @@ struct NodeStack {
         ]
         services += listeners
         if let http = configuration.http {
+            let console = Console(configuration, gate: gate, requests: metrics.requests)
             services.append(
                 HTTPServer(
                     address: http, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
                     group: group, diagnostics: runtime.inbox.diagnostics, logger: logger,
+                    routes: [console.addRoutes],
                     requests: metrics.requests, addresses: configuration.toldAddresses,
                     connections: connections, exposure: configuration.exposure,
                     metrics: {
@@ -66,6 +68,7 @@ struct NodeStack {
                             gate: gate, host: runtime.inbox.counters, diagnostics: runtime.inbox.diagnostics)
                     },
                     onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) }))
+            services.append(console)
         }
         if let resp = configuration.resp {
             services.append(

@@ -86,6 +86,9 @@ struct NodeOptions: ParsableArguments {
     @Option(name: .customLong("log-format"), help: Setting.logFormat.flagHelp)
     var logFormat: String?
 
+    @Option(help: Setting.consoleReports.flagHelp)
+    var consoleReports: String?
+
     @Option(name: .customLong("trace-file"), help: Setting.traceFile.flagHelp)
     var traceFile: String?
 
@@ -115,6 +118,7 @@ struct NodeOptions: ParsableArguments {
             (.allocator, allocator), (.leases, leases), (.stallLimit, stallLimit),
             (.heartbeatInterval, heartbeatInterval), (.electionTimeout, electionTimeout),
             (.logRetained, logRetained), (.snapshotRate, snapshotRate),
+            (.consoleReports, consoleReports),
             (.featureLevel, featureLevel), (.fault, fault), (.data, data), (.logLevel, logLevel),
             (.logFormat, logFormat), (.traceFile, traceFile), (.traceSampling, traceSampling),
         ]

@@ -48,6 +48,8 @@ struct ServerConfiguration: Sendable {
     var data: String
     var logLevel: Logger.Level
     var logFormat = LogFormat.text
+    /// The folder of benchmark reports that the console offers.
+    var consoleReports: String?
     /// Nil: nothing is traced.
     var traceFile: String?
     /// Of the requests that belong to no trace, one of so many begins one; 0: none.
@@ -123,6 +125,7 @@ struct ServerConfiguration: Sendable {
         data = try text(.data) ?? id.map { "data/\($0)" } ?? "data"
         logLevel = try text(.logLevel).flatMap { Logger.Level(rawValue: $0) } ?? .info
         if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
+        consoleReports = try text(.consoleReports)
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
     }

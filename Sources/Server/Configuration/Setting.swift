@@ -150,7 +150,7 @@ struct Setting: Hashable, Sendable {
             allocator,
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
-            logLevel, logFormat, traceFile, traceSampling,
+            logLevel, logFormat, traceFile, traceSampling, consoleReports,
         ] + ofListeners
 }
 

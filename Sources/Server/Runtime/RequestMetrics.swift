@@ -45,17 +45,25 @@ enum RequestOutcome: String, CaseIterable, Sendable {
 /// One operation of one front end.
 final class OperationMetrics: Sendable {
     let labels: [PrometheusText.Label]
+    private let api: String
+    fileprivate let frontEnd: FrontEnd
     /// Nil: nobody asked for traces.
     let tracer: TraceFile?
     private let failures: FailedRequests
-    private let times = Histogram()
+    private let slow: SlowOperations
+    fileprivate let times = Histogram()
     private let receivedBytes = Counter()
     private let sentBytes = Counter()
     /// In the order of the outcomes' declaration.
     private let outcomes = RequestOutcome.allCases.map { _ in Counter() }
 
-    fileprivate init(labels: [PrometheusText.Label], failures: FailedRequests, tracer: TraceFile?) {
-        self.labels = labels
+    fileprivate init(
+        _ api: String, of frontEnd: FrontEnd, failures: FailedRequests, slow: SlowOperations, tracer: TraceFile?
+    ) {
+        labels = [("api", api), ("protocol", frontEnd.rawValue)]
+        self.api = api
+        self.frontEnd = frontEnd
+        self.slow = slow
         self.tracer = tracer
         self.failures = failures
     }
@@ -65,7 +73,11 @@ final class OperationMetrics: Sendable {
     ///   - begun: when it came in, on the monotonic clock.
     ///   - now: when it was answered.
     func record(since begun: UInt64, _ outcome: RequestOutcome, now: UInt64 = MonotonicClock.now()) {
-        times.record(nanoseconds: now - min(now, begun))
+        let nanoseconds = now - min(now, begun)
+        times.record(nanoseconds: nanoseconds)
+        if nanoseconds >= SlowOperations.thresholdNanoseconds {
+            noteSlow(outcome, milliseconds: nanoseconds / 1_000_000)
+        }
         let counter =
             switch outcome {
             case .ok: outcomes[0]
@@ -76,6 +88,15 @@ final class OperationMetrics: Sendable {
             }
         counter.increment()
     }
+
+    @inline(never)
+    private func noteSlow(_ outcome: RequestOutcome, milliseconds: UInt64) {
+        guard !isMonitoring else { return }
+        slow.add(.init(api: api, frontEnd: frontEnd.rawValue, outcome: outcome.rawValue, milliseconds: milliseconds))
+    }
+
+    /// Probes, scrapes and the console's own requests, which the console does not show.
+    fileprivate var isMonitoring: Bool { api == "Status" }
 
     /// Counts what a request carried: keys, values and records, without what its protocol adds.
     func count(received: Int, sent: Int) {
@@ -145,11 +166,20 @@ struct ConnectionMetrics: Sendable {
     let sentBytes = Counter()
 }
 
+/// The sums of one front end since the start.
+struct FrontEndTotals: Encodable {
+    let frontEnd: String
+    /// Requests that took at most each of `Histogram.bounds`, then all requests.
+    let counts: [UInt64]
+    let unserved, connections, receivedBytes, sentBytes: UInt64
+}
+
 /// Everything that clients did on this node.
 final class RequestMetrics: Sendable {
     let grpc = ConnectionMetrics()
     let http = ConnectionMetrics()
     let resp = ConnectionMetrics()
+    let slow = SlowOperations()
     private let failures: FailedRequests
     /// Nil: nobody asked for traces.
     let tracer: TraceFile?
@@ -164,8 +194,7 @@ final class RequestMetrics: Sendable {
     /// Makes an operation's instruments; to be kept.
     /// - Parameter api: what it does; the same name in every front end that has it.
     func operation(_ api: String, of frontEnd: FrontEnd) -> OperationMetrics {
-        let operation = OperationMetrics(
-            labels: [("api", api), ("protocol", frontEnd.rawValue)], failures: failures, tracer: tracer)
+        let operation = OperationMetrics(api, of: frontEnd, failures: failures, slow: slow, tracer: tracer)
         operations.withLock { $0.append(operation) }
         return operation
     }
@@ -176,6 +205,24 @@ final class RequestMetrics: Sendable {
             (operation.labels.map(\.value).joined(separator: " over "), operation.unserved)
         }
         return Dictionary(counts, uniquingKeysWith: +)
+    }
+
+    /// By front end, without the requests of monitoring.
+    var totals: [FrontEndTotals] {
+        let all = operations.withLock { $0 }
+        return [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp)].map { frontEnd, sockets in
+            var counts = [UInt64](repeating: 0, count: Histogram.bounds.count + 1)
+            var unserved: UInt64 = 0
+            for operation in all where operation.frontEnd == frontEnd && !operation.isMonitoring {
+                for (bucket, count) in operation.times.cumulative.enumerated() { counts[bucket] += count }
+                unserved += operation.unserved
+            }
+            let closed = sockets.closed.value
+            return FrontEndTotals(
+                frontEnd: frontEnd.rawValue, counts: counts, unserved: unserved,
+                connections: max(sockets.opened.value, closed) - closed, receivedBytes: sockets.receivedBytes.value,
+                sentBytes: sockets.sentBytes.value)
+        }
     }
 
     func write(to text: inout PrometheusText) {

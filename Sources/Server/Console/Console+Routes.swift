@@ -1,0 +1,112 @@
+// The console's paths; Docs/Console.md lists them. For members and leaders the page uses `/cluster`, as the command
+// line does. A route must never show or change more than the caller could through another front end.
+import AccessControl
+import Broker
+import Cluster
+import Foundation
+import HTTPTypes
+import Hummingbird
+import NIOCore
+
+extension Console {
+    /// Reads count as `Status`, so that looking at the console does not show up in its own charts.
+    func addRoutes(to table: HTTPRouteTable) {
+        let (status, monitor) = (table.operations.status, HTTPAccess.permission(.read, .cluster))
+        table.add("/", status, [([.get, .head], .page, { [page] _, _ in page.response })])
+        table.add("/console/events", status, [([.get], monitor, streamEvents)])
+        table.add(
+            "/console/topics", status,
+            [([.get], .authenticated, listTopics), ([.post], .someOf(.manage, .topic), createTopic)])
+        table.add("/console/groups", status, [([.get], .authenticated, listGroups)])
+        table.add("/console/keys", status, [([.get], .someOf(.read, .key), listKeys)])
+        table.add("/console/reports", status, [([.get], monitor, listReports)])
+        table.add("/console/report", status, [([.get], monitor, sendReport)])
+    }
+
+    /// A stream and its connection end together. That frees the stream's place even if the body never starts.
+    private func streamEvents(_ request: Request, _ context: HTTPRequestContext) throws -> Response {
+        let (caller, channel, streams) = (context.caller, context.channel, streams)
+        guard let stream = streams.open(close: { channel.close(promise: nil) }) else {
+            throw RequestError.unavailable(
+                "the node is stopping or serves \(ConsoleStreams.streamsMax) consoles; close one or use another node")
+        }
+        channel.closeFuture.whenComplete { _ in streams.end(stream.id) }
+        let body = ResponseBody { writer in
+            defer { streams.end(stream.id) }
+            for await event in stream.events {
+                guard caller.allows(.read, .cluster) else { break }
+                caller.count(bytes: event.readableBytes)
+                try await writer.write(event)
+            }
+            try await writer.finish(nil)
+        }
+        return .console("text/event-stream", body)
+    }
+
+    private func listTopics(_ request: Request, _ context: HTTPRequestContext) throws -> Response {
+        let detailed = try query(request, known: ["topic"]).first("topic").map { String(decoding: $0, as: UTF8.self) }
+        let grants = context.caller.grants
+        return try answer(topics(detailed: detailed) { grants.allowsAnyAction(on: .topic($0)) })
+    }
+
+    private func createTopic(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let body = try await HTTPBody(
+            of: request, context, known: ["name", "partitions", "replicas"],
+            example: #"{"name":"orders","partitions":3}"#)
+        let topic = try NewTopic(
+            name: body.required("name"), partitions: body.number("partitions", UInt32.self) ?? 1,
+            replicationFactor: body.number("replicas", UInt32.self) ?? 0)
+        try context.caller.require(.manage, .topic(topic.name))
+        try await context.caller.audited("topic.create", Resource.topic(topic.name).auditName) {
+            try await PendingRequests.shared.run(.write) { gate.createTopic(topic, ifNotExists: false, completion: $0) }
+                .get()
+        }
+        return try answer(ChangeAnswer(success: true))
+    }
+
+    private func listGroups(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        try await answer(groups(visibleWith: context.caller.grants))
+    }
+
+    private func listKeys(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let parameters = try query(request, known: ["prefix", "from"])
+        let prefix = parameters.first("prefix") ?? []
+        guard let start = Base64.decoded(parameters.first("from") ?? []) else {
+            throw HTTPProblem.badRequest("'from' is not base64; give the field 'next' of the page before")
+        }
+        // A permission for the prefix as a key covers either all keys below it, or this one key.
+        try context.caller.require(.read, .key(prefix))
+        guard let services = gate.current else { throw gate.notYet }
+        guard let store = services.store else {
+            throw RequestError.unavailable("keyvalue is out of service on this node; its status says why")
+        }
+        let grants = context.caller.grants
+        let json = try await readDisk { try KeyListing(of: store, prefix: prefix, start: start, grants: grants).json }
+        return .console("application/json", .init(byteBuffer: json))
+    }
+
+    private func listReports(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let names = try await readDisk { [reports] in try reports?.names() ?? [] }
+        return try answer(["reports": names])
+    }
+
+    private func sendReport(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let name = String(decoding: try query(request, known: ["name"]).first("name") ?? [], as: UTF8.self)
+        let content: Data? = try await readDisk { [reports] in try reports?.read(name) }
+        guard let content else {
+            throw HTTPProblem(status: .notFound, sentence: "there is no such report; /console/reports lists them")
+        }
+        return .console("text/html", .init(byteBuffer: ByteBuffer(bytes: content)), policy: ReportFolder.policy)
+    }
+
+    private func query(_ request: Request, known: [String]) throws -> QueryParameters {
+        guard let found = QueryParameters(request.uri.query), found.names.allSatisfy({ known.contains($0) }) else {
+            throw HTTPProblem.badRequest("the query is wrong; give only \(known.joined(separator: " and ")), escaped")
+        }
+        return found
+    }
+
+    private func answer(_ value: some Encodable) throws -> Response {
+        .console("application/json", .init(byteBuffer: try Self.json(value)))
+    }
+}

@@ -1,0 +1,116 @@
+// The web console (Docs/Console.md) as a service. While a stream is open, it samples the node once a second for all
+// streams together. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
+import Broker
+import Cluster
+import FileIO
+import Foundation
+import NIOCore
+import Raft
+import ServiceLifecycle
+import StrataNode
+import Synchronization
+
+/// Serves the page and its API. It must stop before the HTTP server, which waits for open responses.
+final class Console: Service {
+    static let eventInterval = Duration.seconds(1)
+    /// Asking the other members for their version and lag costs a connection to each, so their answers are reused.
+    static let memberReportsAgeMax = Duration.seconds(5)
+    /// How long the console waits for one answer of the engine.
+    static let waitMillisecondsMax: Int64 = 2000
+    /// Listings and reports that are being read from the disk or wait for it.
+    static let diskReadsMax = 8
+
+    let gate: ServiceGate
+    let reports: ReportFolder?
+    let page = ConsolePage()
+    let streams = ConsoleStreams()
+    private let requests: RequestMetrics
+    private let options: [String: String]
+    private let isExposed: Bool
+    private let diskReads = Atomic<Int>(0)
+    private let disk = DispatchQueue(label: "strata-console", qos: .utility)
+
+    init(_ configuration: ServerConfiguration, gate: ServiceGate, requests: RequestMetrics) {
+        self.gate = gate
+        self.requests = requests
+        let exposure = configuration.exposure
+        let security: [(name: String, value: String)] = [
+            ("tls", exposure.tls?.rawValue ?? "off"), ("auth", "\(exposure.auth)"),
+        ]
+        options = Dictionary((configuration.switches.labels + security).map { ($0.name, $0.value) }) { $1 }
+        reports = configuration.consoleReports.map { ReportFolder(path: $0) }
+        isExposed = exposure.isInsecureListen
+    }
+
+    func run() async {
+        let (end, streams) = (StreamEnd(), streams)
+        // Cancellation is the only error.
+        try? await cancelWhenGracefulShutdown {
+            try await withTaskCancellationHandler {
+                for await _ in streams.arrivals { try await self.publish(until: end) }
+            } onCancel: {
+                end.reach()
+            }
+        }
+        streams.stop()
+    }
+
+    /// Sends events until the last stream has ended.
+    private func publish(until end: StreamEnd) async throws {
+        var members: [NodeID: MemberReport] = [:]
+        var asked = ContinuousClock.now
+        while !streams.isEmpty {
+            let next = ContinuousClock.now + Self.eventInterval
+            let overview = try? await PendingRequests.shared.run(.read, within: Self.waitMillisecondsMax, until: end) {
+                gate.overview(completion: $0)
+            }.get()
+            if let overview {
+                let heard = overview.membership.members.map(\.member).filter { overview.heard.contains($0.id) }
+                if Set(heard.map(\.id)) != Set(members.keys) || asked.duration(to: .now) > Self.memberReportsAgeMax {
+                    members = await gate.reports(from: heard)
+                    asked = .now
+                }
+            }
+            if let json = try? Self.json(event(overview, members)) {
+                var text = ByteBuffer(string: "data: ")
+                text.writeImmutableBuffer(json)
+                text.writeString("\n\n")
+                streams.send(text)
+            }
+            try await Task.sleep(until: next)
+        }
+    }
+
+    private func event(_ overview: ClusterOverview?, _ members: [NodeID: MemberReport]) -> ConsoleEvent {
+        let (status, space) = (gate.status(), gate.current?.disk.space)
+        let cluster = overview.map { ClusterDocument($0, reports: members, applicants: gate.applicants) }
+        return ConsoleEvent(
+            node: status.nodeID, options: options, cluster: cluster,
+            removed: overview?.membership.removed.map(\.name) ?? [],
+            alerts: ConsoleAlert.all(status, cluster, isExposed: isExposed), freeBytes: space?.freeBytes,
+            diskBytes: space?.totalBytes, traffic: requests.totals, slow: requests.slow.newestFirst)
+    }
+
+    /// Runs work that blocks, one at a time and away from the threads that read for clients.
+    func readDisk<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value) async throws -> Value {
+        try await PendingRequests.shared.run(.read) { answer in
+            guard diskReads.add(1, ordering: .relaxed).newValue <= Self.diskReadsMax else {
+                diskReads.subtract(1, ordering: .relaxed)
+                return answer(.failure(.tooManyReads))
+            }
+            disk.async {
+                let result = Result { try work() }.mapError { RequestError.storage("\($0)") }
+                self.diskReads.subtract(1, ordering: .relaxed)
+                answer(result)
+            }
+        }.get()
+    }
+
+    /// One line of JSON.
+    static func json(_ value: some Encodable) throws -> ByteBuffer {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys]
+        encoder.dateEncodingStrategy = .millisecondsSince1970
+        return ByteBuffer(bytes: try encoder.encode(value))
+    }
+}

@@ -1,0 +1,69 @@
+// One event of `/console/events`: the node's view of itself and of its cluster. Each event is complete and counters are
+// totals, so a reader may miss events. It must hold nothing that `read:cluster` does not permit.
+import Cluster
+import Foundation
+import StrataNode
+import Telemetry
+
+/// The JSON of an event.
+struct ConsoleEvent: Encodable {
+    let time = Date()
+    let node: String
+    let options: [String: String]
+    /// As `/cluster` has it; nil while the node starts, or when its host does not answer.
+    let cluster: ClusterDocument?
+    /// Names of former members.
+    let removed: [String]
+    let alerts: [ConsoleAlert]
+    let freeBytes, diskBytes: UInt64?
+    let traffic: [FrontEndTotals]
+    let boundsMilliseconds = Histogram.bounds.map { Double($0) / 1e6 }
+    let slow: [SlowOperations.Entry]
+    let slowMilliseconds = SlowOperations.thresholdNanoseconds / 1_000_000
+}
+
+/// A condition that needs an operator now. Trends are left to the rules in Deploy/prometheus.
+struct ConsoleAlert: Encodable {
+    /// As the rule StrataFollowerBehind.
+    static let entriesBehindMax: UInt64 = 100_000
+
+    /// `critical` or `warning`.
+    let severity: String
+    let text: String
+
+    /// The alerts of this moment, critical ones first.
+    static func all(_ status: NodeStatus, _ cluster: ClusterDocument?, isExposed: Bool) -> [ConsoleAlert] {
+        var critical: [String?] = []
+        var warnings: [String?] = []
+        let (node, members) = (status.nodeID, cluster?.members ?? [])
+        let voters = members.filter { $0.role == "voter" }
+        let heard = voters.count { $0.state != "silent" }
+        if !voters.isEmpty, heard <= voters.count / 2 {
+            critical.append(
+                "\(node) is cut off: it hears \(heard) of \(voters.count) voters, itself included. "
+                    + "Its view of the cluster may be out of date")
+        } else if !status.isHealthy {
+            critical.append("\(node) does not serve: \(status.problem ?? "it knows no leader")")
+        } else if cluster == nil {
+            warnings.append("\(node) did not describe its cluster in time; members and leaders may be out of date")
+        }
+        if let count = cluster?.groups.count(where: { $0.leader == nil }), count > 0 {
+            critical.append("\(node) knows no leader for \(count) of its Raft groups")
+        }
+        if let first = status.outages.first {
+            critical.append("\(node) can't serve \(status.outages.count) of its groups; \(first.name): \(first.reason)")
+        }
+        critical.append(cluster?.roomSentence)
+        for member in members {
+            if member.state != "up" {
+                warnings.append("\(member.name) is \(member.state); check its process and its network")
+            } else if let behind = member.behind, behind > entriesBehindMax {
+                warnings.append("\(member.name) is \(behind) entries behind; check its disk and its network")
+            }
+        }
+        warnings.append(cluster?.levelSentence)
+        if isExposed { warnings.append("\(node) runs with --insecure-listen; secure it as Docs/Security.md says") }
+        return critical.compactMap { $0.map { ConsoleAlert(severity: "critical", text: $0) } }
+            + warnings.compactMap { $0.map { ConsoleAlert(severity: "warning", text: $0) } }
+    }
+}

@@ -1,0 +1,75 @@
+// One page of the console's key browser, read from the state that this node has applied. It must never reveal a key
+// that the caller may not read, not even as the start of the next page, nor one of the store's own keys.
+import AccessControl
+import Crypto
+import Foundation
+import KeyValue
+import NIOCore
+import Storage
+
+/// Keys with one prefix, ascending, each with the beginning of its value.
+struct KeyListing {
+    static let keysMax = 100
+    /// A page ends early when its keys and whole values have reached this size.
+    static let pageBytesMax = 1024 * 1024
+    static let shownValueBytesMax = 256
+
+    private var entries: [JSONText] = []
+    private var bytes = 0
+    private var next: [UInt8]?
+    private let isOrdered: Bool
+
+    /// Reads a page; blocks. With the hash log, whose scan would read all keys from the disk, or without a permission
+    /// for all keys of the prefix, the prefix counts as a whole key.
+    /// - Parameter start: the page's first key; empty for the first page.
+    init(
+        of store: any KeyValueStore, prefix: [UInt8], start: [UInt8], grants: Grants
+    ) throws(StorageError) {
+        let ordered = ((store as? SwitchableStore)?.current ?? store) as? LSMStore
+        isOrdered = ordered != nil
+        guard let ordered, grants.allows(.read, keysWithPrefix: prefix) else {
+            guard KeyValueLimits.check(key: prefix) == nil, grants.allows(.read, .key(prefix)) else { return }
+            if let value = try store.get(prefix) { add(prefix, value) }
+            return
+        }
+        var iterator = ordered.makeIterator(IteratorOptions(prefix: prefix))
+        try iterator.seek(start)
+        let reserved = IteratorOptions(prefix: KeyValueLimits.reservedPrefix)
+        while iterator.isValid {
+            let key = [UInt8](iterator.key)
+            if key.starts(with: reserved.lower), let end = reserved.upper {
+                try iterator.seek(end)
+                continue
+            }
+            guard entries.count < Self.keysMax, bytes < Self.pageBytesMax else {
+                next = key
+                break
+            }
+            add(key, [UInt8](iterator.value))
+            try iterator.next()
+        }
+    }
+
+    private mutating func add(_ key: [UInt8], _ value: [UInt8]) {
+        // Text is cut between characters: up to three continuation bytes (10xxxxxx) follow a first byte.
+        var shown = min(value.count, Self.shownValueBytesMax)
+        for _ in 0..<3 where shown < value.count && value[shown] & 0xC0 == 0x80 { shown -= 1 }
+        var entry = JSONText()
+        entry.write("key", bytes: key)
+        entry.write("value", bytes: Array(value[..<shown]))
+        entry.write("isCut", shown < value.count)
+        entry.write("bytes", UInt64(value.count))
+        // The digest shows a watcher a change behind the cut.
+        entry.write("digest", Data(SHA256.hash(data: value)).base64EncodedString())
+        entries.append(entry)
+        bytes += key.count + value.count
+    }
+
+    var json: ByteBuffer {
+        var body = JSONText()
+        body.write("keys", entries)
+        body.write("isOrdered", isOrdered)
+        if let next { body.write("next", Data(next).base64EncodedString()) }
+        return body.finished()
+    }
+}

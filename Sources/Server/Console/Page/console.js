@@ -1,0 +1,491 @@
+// The console's behaviour: it reads the node's API into `state` and draws one view from it. Names and values come from
+// clients, so they enter the page as text nodes only, never as markup. Credentials never leave memory.
+const $ = selector => document.querySelector(selector);
+const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP'};
+const SAMPLES_MAX = 120, CHANGES_MAX = 50, ROWS_MAX = 200, SILENCE_MS_MAX = 6000, CALL_MS_MAX = 15000;
+const emptyState = () => ({samples: [], changes: [], keyChanges: [], lists: {}, problems: {}, prefix: '', pages: []});
+let state = emptyState();
+
+// MARK: Elements
+
+function element(name, attributes, ...children) {
+  const [tag, ...classes] = name.split('.');
+  const node = tag === 'svg' || tag === 'path'
+    ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
+  node.classList.add(...classes.filter(Boolean));
+  for (const [key, value] of Object.entries(attributes)) node.setAttribute(key, value);
+  node.append(...children.flat(3).filter(child => child || child === 0));
+  return node;
+}
+const box = (name, ...children) => element(name, {}, ...children);
+
+// Changes only the nodes that differ, so that focus, selection and a screen reader's position survive an update.
+function patch(target, wanted) {
+  const children = [...wanted.childNodes];
+  children.forEach((child, place) => {
+    const old = target.childNodes[place];
+    if (!old) return target.append(child);
+    if (old.isEqualNode(child)) return;
+    if (old.cloneNode().isEqualNode(child.cloneNode())) patch(old, child); else old.replaceWith(child);
+  });
+  while (target.childNodes.length > children.length) target.lastChild.remove();
+}
+const show = (selector, ...children) => patch($(selector), box('div', ...children));
+
+const count = value => value == null ? '–' : Math.round(value).toLocaleString('en');
+const clock = time => new Date(time).toLocaleTimeString('en-GB');
+const duration = ms => ms == null ? '–' : ms >= 1000 ? `${+(ms / 1000).toFixed(1)} s` : `${+ms.toPrecision(3)} ms`;
+const sum = (items, read) => items.reduce((total, item) => total + read(item), 0);
+function size(bytes) {
+  if (bytes == null) return '–';
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
+  return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
+}
+// Makes control characters and direction marks visible: a key must not be able to look like another key.
+const visible = text => text.replace(/[\p{Cc}\p{Cf}]/gu, found => `\\u{${found.codePointAt(0).toString(16)}}`);
+const bytesOf = (entry, field) => field in entry
+  ? box('code', visible(entry[field])) : [badge('base64'), box('code', entry[field + 'Base64'])];
+
+const badge = (text, tone = '') => box(`span.badge.${tone}`, text);
+const banner = (tone, title, text) => box(`p.alert.${tone}`, box('strong', title, ': '), text);
+const button = (text, action, value = '', look = '') =>
+  element(`button.${look}`, {'data-action': action, value}, text);
+const facts = pairs => box('dl.facts', pairs.map(([name, value]) => box('div', box('dt', name), box('dd', value))));
+const card = (title, note, ...body) =>
+  box('section.card', box('div.title', box('h2', title), box('p.note', note)), ...body);
+
+// A column whose name begins with # holds numbers.
+function table(title, note, columns, rows, whenEmpty) {
+  if (!rows?.length) return card(title, note, box('p.empty', rows ? whenEmpty : 'Waiting for the node…'));
+  const look = place => columns[place][0] === '#' ? '.number' : '';
+  const head = columns.map((name, place) => element('th' + look(place), {scope: 'col'}, name.replace('#', '')));
+  const body = rows.slice(0, ROWS_MAX).map(row => box('tr', row.map((cell, place) =>
+    place ? box('td' + look(place), cell) : element('th', {scope: 'row'}, cell))));
+  return card(title, note,
+    element('div.scroll', {tabindex: 0, role: 'region', 'aria-label': title},
+      box('table', box('thead', box('tr', head)), box('tbody', body))),
+    rows.length > ROWS_MAX && box('p.note', `These are the first ${ROWS_MAX} rows.`));
+}
+
+const legend = name => box('span',
+  element('svg.plot.legend', {'aria-hidden': true}, element(`path.${name}`, {d: 'M0 4h18'})),
+  FRONT_ENDS[name], '\u2003');
+
+function chart(title, field, format) {
+  const {samples} = state, names = Object.keys(FRONT_ENDS), end = samples.at(-1)?.time ?? 0;
+  const peak = Math.max(0, ...samples.flatMap(sample => names.map(name => sample[name][field] ?? 0)));
+  const step = 2 * 10 ** Math.floor(Math.log10(Math.max(peak, 2) / 2)), top = Math.ceil(peak / step || 1) * step;
+  const span = Math.max(10000, end - (samples[0]?.time ?? 0));
+  const line = name => samples.map((sample, place) => {
+    const value = sample[name][field], before = samples[place - 1];
+    if (value == null) return '';
+    const isJoined = before?.[name][field] != null && sample.time - before.time < SILENCE_MS_MAX;
+    const point = `${100 - (end - sample.time) / span * 100} ${100 - value / top * 100}`;
+    return isJoined ? `L${point}` : `M${point}h.5`;
+  }).join('');
+  const axis = (...labels) => element('div.note', {'aria-hidden': true}, labels.map(label => box('span', label)));
+  return card(title, names.map(legend), box('div.chart', axis(format(top), format(top / 2), '0'),
+    element('svg.plot',
+      {viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': `The peak is ${format(peak)}`},
+      element('path.grid', {d: 'M0 0h100M0 50h100M0 100h100'}),
+      names.map(name => element(`path.${name}`, {d: line(name)}))),
+    axis(clock(state.live.time - span), clock(state.live.time))));
+}
+
+// MARK: Views
+
+const members = () => state.cluster?.members ?? [];
+const raftGroups = () => state.cluster?.groups ?? [];
+const leaderOf = group => group.leader ?? badge('no leader', 'critical');
+const stateOf = member => state.lost
+  ? badge(`was ${member.state}`, 'warning') : badge(member.state, member.state === 'up' ? 'good' : 'critical');
+// Decides only which controls appear. The node checks each request itself.
+const may = (action, kind) => !state.caller.user
+  || state.caller.permissions.some(permission => permission.startsWith(`${action}:${kind}`));
+
+function memberCard(member) {
+  const {name} = member;
+  const role = group => group.leader === name ? 'leader'
+    : [...group.voters, ...group.learners].includes(name) ? 'follower' : 'absent';
+  const led = raftGroups().filter(group => group.leader === name);
+  const named = led.filter(group => !group.group.startsWith('partition')), partitions = led.length - named.length;
+  return element(`article.card.member.${member.state === 'up' ? '' : 'critical'}`, {'data-member': name},
+    box('div', box('div.title', box('h3', name), stateOf(member)),
+      box('p.note', `${member.address} · ${member.role}`, name === state.live.node && ' · this node')),
+    element('div.replicas', {'aria-hidden': true}, raftGroups().slice(0, ROWS_MAX).map(group =>
+      element(`i.${role(group)}`, {title: `${group.group}: ${role(group)}, term ${group.term}`}))),
+    facts([['Leads', count(member.leads)], ['Entries behind', count(member.behind)],
+      ['Version', member.version ?? '–']]),
+    box('div.replicas', named.map(group => badge(`${group.group} · term ${group.term}`)),
+      partitions > 0 && badge(`${partitions} partition${partitions > 1 ? 's' : ''}`)));
+}
+
+function overviewView() {
+  const {live} = state, last = state.samples.at(-1), names = Object.keys(FRONT_ENDS);
+  const tile = (name, value, note) => box('div.card', box('dt', name), box('dd', value), box('dd.note', note));
+  const share = (items, test) => `${items.filter(test).length} of ${items.length}`;
+  const total = field => count(last && sum(names, name => last[name][field]));
+  return [
+    box('dl.tiles',
+      tile('Members up', share(members(), member => member.state === 'up'), `as ${live.node} sees them`),
+      tile('Raft groups led', share(raftGroups(), group => group.leader), `of those on ${live.node}`),
+      tile('Requests a second', total('rate'), `${total('failed')} not served`),
+      tile('Free disk', size(live.freeBytes), `of ${size(live.diskBytes)}`)),
+    card('Cluster map', 'A square is a replica of a Raft group. A filled square is the leader.',
+      box('div.columns', members().map(memberCard))),
+    box('div.columns', chart('Requests a second', 'rate', count), chart('Latency, p99', 'p99', duration)),
+    table('Front ends', `Clients of ${live.node} in the last second`,
+      ['Protocol', '#Requests/s', '#Not served/s', '#p50', '#p99', '#In/s', '#Out/s', '#Connections'],
+      live.traffic.map(({frontEnd, connections}) => {
+        const now = last?.[frontEnd] ?? {};
+        return [legend(frontEnd), count(now.rate), count(now.failed), duration(now.p50), duration(now.p99),
+          size(now.received), size(now.sent), count(connections)];
+      }))];
+}
+
+const membersView = () => [
+  table('Members', `Membership version ${count(state.cluster?.version)}`,
+    ['Name', 'State', 'Role', 'Address', 'Version', '#Leads', '#Votes in', '#Learns in', '#Entries behind'], [
+      ...members().map(member => [member.name, stateOf(member), member.role, member.address, member.version ?? '–',
+        ...[member.leads, member.votesIn, member.learnsIn, member.behind].map(count)]),
+      ...(state.cluster?.applicants ?? []).map(name => [name, badge('asks to join')]),
+      ...state.live.removed.map(name => [name, badge('removed', 'warning')])], 'The cluster has not formed yet.'),
+  table('Raft groups', `With a replica on ${state.live.node}`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
+    raftGroups().map(group => [group.group, leaderOf(group), count(group.term),
+      [group.voters.join(', '), ' ', group.isJoint && badge('changing')], group.learners.join(', ') || '–']), 'None.'),
+  table('Changes', 'Seen since this page opened', ['Time', 'Change'], state.changes, 'Nothing has changed.')];
+
+function topicsView() {
+  const list = state.lists.topics, chosen = list?.topics.find(topic => topic.name === state.topic);
+  return [
+    table('Topics', list && `${count(list.total)} in all. Records and sizes count the replicas on this node.`,
+      ['Name', '#Partitions', '#On this node', '#Without leader', '#Records', '#Size'],
+      list?.topics.map(topic => [button(topic.name, 'topic', topic.name, 'link'),
+        ...[topic.partitions, topic.held, topic.leaderless, topic.records].map(count), size(topic.bytes)]),
+      'There is no topic that you may see.'),
+    chosen && table(`Partitions of ${chosen.name}`, '', ['Partition', 'Leader', 'Replicas', '#Term', '#Start', '#End'],
+      chosen.details?.map(partition => [partition.number, leaderOf(partition), partition.replicas.join(', '),
+        ...[partition.term, partition.start, partition.end].map(count)]))];
+}
+
+function groupsView() {
+  const list = state.lists.groups;
+  return table('Consumer groups',
+    list?.isComplete === false ? 'This list is not complete; see Server groups list.' : 'Lag counts unread records.',
+    ['Name', 'State', '#Members', '#Partitions', '#Lag'],
+    list?.groups.map(group => [visible(group.name), badge(group.state, group.state === 'Stable' ? 'good' : ''),
+      count(group.members), count(group.partitions), (group.unseen ? 'at least ' : '') + count(group.lag)]),
+    'There is no consumer group that you may see.');
+}
+
+function keysView() {
+  const list = state.lists.keys;
+  return [
+    table('Keys', list?.isOrdered === false ? 'The hash log keeps no order: enter a whole key.'
+      : 'As this node has applied them; the leader may be ahead.', ['Key', 'Value', '#Size'],
+      state.problems.keys && !list ? [] : list?.keys.map(entry =>
+        [bytesOf(entry, 'key'), [bytesOf(entry, 'value'), entry.isCut && '…'], size(entry.bytes)]), 'No keys to show.'),
+    box('div.tools', state.pages.length > 0 && button('Previous page', 'page'),
+      list?.next && button('Next page', 'page', list.next)),
+    $('#search').watch.checked && table('Watched changes', 'This page of keys is compared once a second.',
+      ['Time', 'Change', 'Key', 'Value'], state.keyChanges.map(([time, change, entry]) =>
+        [time, badge(change), bytesOf(entry, 'key'), bytesOf(entry, 'value')]), 'No key has changed yet.')];
+}
+
+const nodeView = () => [
+  card('Options in force', `${state.live.node} of cluster ${state.cluster?.cluster ?? '–'}`,
+    facts(Object.entries(state.live.options).map(([name, value]) => [name === 'backend' ? 'I/O' : name, value]))),
+  table('Slow operations', `The latest requests that took ${state.live.slowMilliseconds} ms or more`,
+    ['Time', 'Operation', 'Front end', 'Outcome', '#Duration'], state.live.slow.map(slow =>
+      [clock(slow.time), slow.api, FRONT_ENDS[slow.frontEnd], slow.outcome, duration(slow.milliseconds)]),
+    'No request was slow.'),
+  table('Benchmark reports', '', ['Report'],
+    state.lists.node?.reports.map(name => [button(name, 'report', name, 'link')]),
+    'There are none. Start the node with --console-reports and a folder of reports.')];
+
+// A live view needs the event stream. `path` names the list that a view reads while it is open.
+const query = encodeURIComponent;
+const VIEWS = {
+  overview: {draw: overviewView, isLive: true},
+  members: {draw: membersView, isLive: true},
+  topics: {draw: topicsView, path: () => `/console/topics?topic=${query(state.topic ?? '')}`},
+  groups: {draw: groupsView, path: () => '/console/groups'},
+  keys: {draw: keysView, path: () => `/console/keys?prefix=${query(state.prefix)}&from=${query(state.pages[0] ?? '')}`},
+  node: {draw: nodeView, isLive: true, path: () => '/console/reports'},
+};
+const isOffered = name => Object.hasOwn(VIEWS, name) && (!VIEWS[name].isLive || may('read', 'cluster'));
+const viewName = () => [location.hash.slice(1), 'overview', 'topics'].find(isOffered);
+
+function draw() {
+  const {caller, live, lost} = state;
+  $('#app').hidden = $('nav').hidden = $('#pause').hidden = !caller;
+  $('#sign-out').hidden = !caller || !state.authorization;
+  if (!caller) return ['#view', '#alerts', '#link', '#notice', '#fields', '#sign-out'].forEach(part => show(part));
+  const name = viewName(), view = VIEWS[name], title = $(`nav [href="#${name}"]`).textContent;
+  for (const link of $('nav').children) {
+    link.hidden = !isOffered(link.hash.slice(1));
+    link.ariaCurrent = link.hash === `#${name}` ? 'page' : null;
+  }
+  document.title = `${title} · Strata`;
+  $('#search').hidden = name !== 'keys';
+  show('#title', title);
+  show('#sign-out', `Sign out ${caller.user}`);
+  show('#pause', state.isPaused ? 'Resume' : 'Pause');
+  show('#link', state.isPaused ? badge('Paused', 'warning') : lost ? badge('Reconnecting', 'critical')
+    : live && badge(`Live from ${live.node}`, 'good'));
+  show('#actions', name === 'topics' && may('manage', 'topic') && button('Create topic', 'createTopic', '', 'primary'),
+    ['overview', 'members'].includes(name) && may('manage', 'cluster') && state.cluster
+      && [button('Move leaders', 'moveLeaders'), button('Add member', 'addMember', '', 'primary')]);
+  show('#alerts',
+    lost && banner('critical', 'No updates', [lost, live && `. The page shows the state of ${clock(live.time)}.`,
+      members().length > 1 && ' Each other member with an HTTP port serves this console too.']),
+    live?.alerts.map(({severity, text}) => banner(severity, severity === 'critical' ? 'Critical' : 'Warning', text)),
+    state.problems[name] && banner('warning', 'This list was not updated', state.problems[name]));
+  show('#view', view.isLive && !live ? box('p.empty', 'Waiting for the node…') : view.draw());
+}
+
+// MARK: The node's API
+
+const sleep = ms => new Promise(resume => setTimeout(resume, ms));
+const reason = error => error.status ? error.message : 'the node does not answer';
+
+async function call(path, body, signal = AbortSignal.timeout(CALL_MS_MAX)) {
+  const session = state, headers = session.authorization ? {authorization: session.authorization} : {};
+  if (body) headers['content-type'] = 'application/json';
+  const response = await fetch(path,
+    {method: body ? 'POST' : 'GET', body: body && JSON.stringify(body), headers, signal, cache: 'no-store'});
+  if (response.ok) return response;
+  const {error = `the node answers ${response.status}`} = await response.json().catch(() => ({}));
+  if (response.status === 401 && session === state && session.caller) signOut('Your credentials are no longer valid.');
+  throw Object.assign(new Error(error), {status: response.status});
+}
+const read = async path => (await call(path)).json();
+
+// Interpolates inside a bucket, as Prometheus's histogram_quantile does. The counts are cumulative.
+function quantile(share, counts, bounds) {
+  if (!counts.at(-1)) return null;
+  const rank = share * counts.at(-1), place = counts.findIndex(total => total >= rank);
+  const low = bounds[place - 1] ?? 0, below = counts[place - 1] ?? 0;
+  return low + ((bounds[place] ?? low) - low) * (rank - below) / (counts[place] - below);
+}
+
+function addSample(before, live) {
+  const sample = {time: live.time}, seconds = (live.time - before.time) / 1000;
+  if (seconds <= 0) return;
+  live.traffic.forEach((now, place) => {
+    const old = before.traffic[place], counts = now.counts.map((total, bucket) => total - old.counts[bucket]);
+    const rate = field => (now[field] - old[field]) / seconds;
+    sample[now.frontEnd] = {
+      rate: counts.at(-1) / seconds, failed: rate('unserved'), received: rate('receivedBytes'), sent: rate('sentBytes'),
+      p50: quantile(.5, counts, live.boundsMilliseconds), p99: quantile(.99, counts, live.boundsMilliseconds)};
+  });
+  state.samples = [...state.samples, sample].slice(-SAMPLES_MAX);
+}
+
+function noteChanges(before, now, time) {
+  const sentences = cluster => [
+    ...cluster.members.flatMap(member => [`${member.name} is a ${member.role}`, `${member.name} is ${member.state}`]),
+    ...cluster.groups.map(({group, leader, term}) =>
+      leader ? `${leader} leads ${group} in term ${term}` : `${group} has no leader`)];
+  const known = new Set(sentences(before));
+  const gone = before.members.filter(old => !now.members.some(member => member.name === old.name));
+  const news = [...gone.map(member => `${member.name} was removed`),
+    ...sentences(now).filter(text => !known.has(text))];
+  state.changes = [...news.map(text => [clock(time), text]), ...state.changes].slice(0, CHANGES_MAX);
+}
+
+// EventSource can't send an authorization header, so fetch reads the stream.
+async function readEvents(session) {
+  const stream = session.stream = new AbortController();
+  let timer = setTimeout(() => stream.abort(), CALL_MS_MAX), rest = '', before;
+  const response = await call('/console/events', null, stream.signal);
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let chunk; !(chunk = await reader.read()).done && session === state;) {
+    clearTimeout(timer);
+    timer = setTimeout(() => stream.abort(), SILENCE_MS_MAX);
+    const events = (rest + chunk.value).split('\n\n');
+    rest = events.pop();
+    for (const event of events) {
+      const live = JSON.parse(event.slice('data: '.length));
+      if (before) addSample(before, live);
+      if (state.cluster && live.cluster) noteChanges(state.cluster, live.cluster, live.time);
+      Object.assign(state, {live, cluster: live.cluster ?? state.cluster, lost: null});
+      before = live;
+    }
+    // A fault in drawing must not look like a lost connection.
+    if (!state.isPaused) queueMicrotask(draw);
+  }
+}
+
+async function follow(session) {
+  for (; session === state && may('read', 'cluster'); await sleep(1000)) {
+    try {
+      await readEvents(session);
+    } catch (error) {
+      if (error.status === 403 && session === state) return signOut(error.message);
+      session.lost = reason(error);
+      draw();
+    }
+  }
+}
+
+function noteKeyChanges(before, now) {
+  const byKey = list => new Map(list.keys.map(entry => [JSON.stringify([entry.key, entry.keyBase64]), entry]));
+  const old = byKey(before), current = byKey(now), time = clock(Date.now());
+  const note = (change, entry) => state.keyChanges.unshift([time, change, entry]);
+  // On a full page a key may also have moved to the next page, or from it.
+  for (const [key, entry] of current) {
+    if (!old.has(key)) note(before.next ? 'entered the page' : 'created', entry);
+    else if (old.get(key).digest !== entry.digest) note('changed', entry);
+  }
+  for (const [key, entry] of old) if (!current.has(key)) note(now.next ? 'left the page' : 'deleted', entry);
+  state.keyChanges.splice(CHANGES_MAX);
+}
+
+// Reads the open view's list, and plans the next reading. A later call replaces an earlier one.
+async function refresh() {
+  if (!state.caller) return;
+  const name = viewName(), path = VIEWS[name].path?.(), turn = state.turn = {};
+  draw();
+  while (path && state.turn === turn) {
+    const [list, problem] = await read(path).then(found => [found], error => [null, reason(error)]);
+    if (state.turn !== turn) return;
+    const isWatched = name === 'keys' && $('#search').watch.checked;
+    if (list && isWatched && state.lists.keys) noteKeyChanges(state.lists.keys, list);
+    if (list) state.lists[name] = list;
+    state.problems[name] = problem;
+    draw();
+    if (name === 'node' ? list : name === 'keys' && !isWatched) return;
+    do await sleep(isWatched ? 1000 : 2000); while (state.turn === turn && (state.isPaused || document.hidden));
+  }
+}
+
+function listKeys(prefix, pages) {
+  Object.assign(state, {prefix, pages, keyChanges: []});
+  state.lists.keys = state.problems.keys = null;
+  refresh();
+}
+
+async function signIn(authorization) {
+  const session = state = {...emptyState(), authorization};
+  const [caller, error] = await read('/whoami').then(found => [found], failure => [null, failure]);
+  if (session !== state) return;
+  if (error) return signOut(error.status === 401 && !authorization ? '' : reason(error));
+  state.caller = caller;
+  const readable = caller.permissions.find(permission => permission.startsWith('read:key:')) ?? '';
+  // A permission writes unusual bytes as percent escapes.
+  const pattern = readable.slice('read:key:'.length).replace(/\*$/, '').replace(/[&+]/g, query);
+  $('#search').start.value = state.prefix = new URLSearchParams(`p=${pattern}`).get('p');
+  $('#sign-in').reset();
+  $('#sign-in').hidden = true;
+  if (authorization) $('main').focus({preventScroll: true});
+  follow(session);
+  refresh();
+}
+
+function signOut(why) {
+  state.stream?.abort();
+  state = emptyState();
+  ACTIONS.close();
+  draw();
+  const form = $('#sign-in');
+  form.hidden = false;
+  form.secret.value = '';
+  (form.user.value ? form.secret : form.user).focus();
+  show('#sign-in .error', why);
+}
+
+// MARK: Changes
+
+const field = (label, name, attributes) => box('label', label, element('input', {name, required: '', ...attributes}));
+const choice = (label, name, options) =>
+  box('label', label, element('select', {name}, options.map(option => box('option', option))));
+
+// Nothing is sent before the person confirms. `send` returns the sentence that reports success.
+function confirmChange(question, effect, fields, send) {
+  show('#question', question);
+  show('#effect', effect);
+  show('#change .error');
+  $('#fields').replaceChildren(...fields);
+  let isSending = false;
+  $('#change form').onsubmit = async event => {
+    event.preventDefault();
+    if (isSending) return;
+    isSending = true;
+    show('#change .error');
+    try {
+      show('#notice', banner('good', 'Done', await send(Object.fromEntries(new FormData(event.target)))));
+      ACTIONS.close();
+      refresh();
+    } catch (error) {
+      show('#change .error', error.status ? error.message : 'The node did not answer. The change may have been made.');
+    }
+    isSending = false;
+  };
+  $('#change').showModal();
+}
+
+// A link can't carry credentials, so the page fetches the report and shows it in a frame that runs no script. The frame
+// inherits the page's policy, which refuses inline styles; they are therefore applied through the object model.
+async function openReport(name) {
+  const text = await (await call(`/console/report?name=${query(name)}`)).text(), frame = $('iframe'), styles = [];
+  frame.onload = () => {
+    const report = frame.contentDocument;
+    if (!report) return;
+    const sheet = new frame.contentWindow.CSSStyleSheet();
+    sheet.replaceSync(styles.join('\n'));
+    report.adoptedStyleSheets = [sheet];
+    for (const node of report.querySelectorAll('[data-style]')) node.style.cssText = node.dataset.style;
+    for (const link of report.querySelectorAll('a[href^="#"]')) link.setAttribute('href', `about:srcdoc${link.hash}`);
+  };
+  frame.srcdoc = text.replace(/<style[^>]*>(.*?)<\/style>/gs, (_, rules) => styles.push(rules) && '')
+    .replaceAll(' style=', ' data-style=');
+  $('#report').showModal();
+}
+
+const ACTIONS = {
+  skip: () => $('main').focus(),
+  signOut: () => signOut(),
+  close: () => document.querySelectorAll('dialog').forEach(dialog => dialog.close()),
+  pause() { state.isPaused = !state.isPaused; draw(); },
+  topic(name) { state.topic = state.topic === name ? null : name; refresh(); },
+  page(next) { listKeys(state.prefix, next ? [next, ...state.pages] : state.pages.slice(1)); ACTIONS.skip(); },
+  report: name => openReport(name).catch(error => show('#notice', banner('warning', 'No report', reason(error)))),
+  theme() {
+    const {dataset} = document.documentElement;
+    const isDark = dataset.theme ? dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
+    dataset.theme = isDark ? 'light' : 'dark';
+  },
+  addMember: () => confirmChange('Add a member?',
+    'Start the new node with --join first. It receives a copy of the data, and a voter changes the majority.',
+    [field('Name', 'name', {value: state.cluster.applicants[0] ?? ''}), choice('Role', 'role', ['voter', 'learner'])],
+    body => call('/cluster/members', body).then(() => `${body.name} is declared a ${body.role}.`)),
+  moveLeaders: () => confirmChange('Move leaders?', 'Writes to a group wait for a moment while its leader changes.',
+    [choice('Raft group', 'group', ['all', ...raftGroups().map(group => group.group)]),
+      choice('New leader', 'to', members().filter(member => member.role === 'voter').map(member => member.name))],
+    ({group, to}) => call('/cluster/transfer', group === 'all' ? {to} : {group, to})
+      .then(() => `the transfer to ${to} was requested.`)),
+  createTopic: () => confirmChange('Create a topic?', 'You can add partitions later, but you cannot remove them.',
+    [field('Name', 'name'), field('Partitions', 'partitions', {type: 'number', min: 1, value: 1}),
+      field('Replicas (0 for the default)', 'replicas', {type: 'number', min: 0, value: 0})],
+    ({name, partitions, replicas}) => call('/console/topics', {name, partitions: +partitions, replicas: +replicas})
+      .then(() => `the topic ${name} was created.`)),
+};
+
+document.onclick = event => {
+  const control = event.target.closest('[data-action]');
+  if (control) ACTIONS[control.dataset.action](control.value);
+};
+$('#sign-in').onsubmit = event => {
+  event.preventDefault();
+  const user = event.target.user.value.trim(), secret = event.target.secret.value;
+  const pair = String.fromCharCode(...new TextEncoder().encode(`${user}:${secret}`));
+  signIn(user ? `Basic ${btoa(pair)}` : `Bearer ${encodeURI(secret.trim())}`);
+};
+$('#search').onsubmit = $('#search').watch.onchange = event => {
+  event.preventDefault();
+  const prefix = $('#search').start.value;
+  listKeys(prefix, event.type === 'change' && prefix === state.prefix ? state.pages : []);
+};
+window.onhashchange = () => { show('#notice'); refresh(); };
+signIn();
