@@ -11,6 +11,7 @@ struct KeyValueCommand {
         case write(WriteBatch)
         case increment(key: [UInt8], by: Int64)
         case openSession
+        case openOwnedSession(SessionOwner)
         case closeSession(client: UInt64)
         /// Answered with how many of the keys existed.
         case deleteCounting(keys: [[UInt8]])
@@ -21,6 +22,7 @@ struct KeyValueCommand {
     /// What all members must be able to read for it.
     var requiredLevel: UInt32 {
         if case .deleteCounting = action { return FeatureLevel.countingDelete }
+        if case .openOwnedSession = action { return FeatureLevel.accessControl }
         return 0
     }
 
@@ -31,7 +33,7 @@ struct KeyValueCommand {
         case .write(let batch): return KeyValueLimits.check(batch)
         case .increment(let key, _): return KeyValueLimits.check(key: key)
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
-        case .openSession, .closeSession: return nil
+        case .openSession, .openOwnedSession, .closeSession: return nil
         }
     }
 }
@@ -56,7 +58,7 @@ enum CommandList {
     static let headerBytes = 20
     private static let timePosition = 12
 
-    private enum Kind: UInt8 { case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4 }
+    private enum Kind: UInt8 { case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4, openOwnedSession = 5 }
     /// Beside the kind: the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
 
@@ -86,6 +88,7 @@ enum CommandList {
             case .write: .write
             case .increment: .increment
             case .openSession: .openSession
+            case .openOwnedSession: .openOwnedSession
             case .closeSession: .closeSession
             case .deleteCounting: .deleteCounting
             }
@@ -101,6 +104,7 @@ enum CommandList {
             bytes.append(littleEndian: by)
             bytes.append(contentsOf: key)
         case .openSession: break
+        case .openOwnedSession(let owner): bytes.append(littleEndian: owner.tag)
         case .closeSession(let client): bytes.append(littleEndian: client)
         case .deleteCounting(let keys):
             for key in keys {
@@ -205,6 +209,9 @@ enum CommandList {
             return KeyValueCommand(action: .increment(key: Array(reader.rest), by: by), session: session)
         case .openSession:
             return reader.isAtEnd ? KeyValueCommand(action: .openSession, session: session) : nil
+        case .openOwnedSession:
+            guard let tag = reader.read(UInt16.self), let owner = SessionOwner(tag: tag), reader.isAtEnd else { return nil }
+            return KeyValueCommand(action: .openOwnedSession(owner), session: session)
         case .closeSession:
             guard let client = reader.read(UInt64.self), reader.isAtEnd else { return nil }
             return KeyValueCommand(action: .closeSession(client: client), session: session)

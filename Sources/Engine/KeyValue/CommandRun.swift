@@ -123,6 +123,10 @@ struct CommandRun {
         case .openSession:
             try machine.sessions.open(client: next, index: index, time: time, into: &batch)
             return KeptAnswer(.success, value: next)
+        case .openOwnedSession(let owner):
+            let client = owner.client(at: next)
+            try machine.sessions.open(client: client, index: index, time: time, into: &batch)
+            return KeptAnswer(.success, value: client)
         case .closeSession(let client):
             try machine.sessions.close(client, into: &batch)
             return KeptAnswer(.success, value: 0)

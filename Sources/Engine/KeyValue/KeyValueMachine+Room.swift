@@ -17,7 +17,7 @@ extension KeyValueCommand {
         switch action {
         case .write(let batch): batch.grows
         case .increment: true
-        case .openSession, .closeSession, .deleteCounting: false
+        case .openSession, .openOwnedSession, .closeSession, .deleteCounting: false
         }
     }
 }

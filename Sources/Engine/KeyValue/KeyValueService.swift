@@ -60,6 +60,9 @@ public protocol KeyValueService: AnyObject, Sendable {
     /// when more than ``SessionLimits/sessionsMax`` are open.
     func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
+    /// Opens a session whose client number names its owner, if there is one.
+    func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
+
     /// Ends a session; one that is unknown is ended already.
     func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 

@@ -40,7 +40,12 @@ public final class ReplicatedKeyValue: KeyValueService {
     }
 
     public func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        propose(CommandList.encode([KeyValueCommand(action: .openSession)]), completion)
+        openSession(of: nil, completion: completion)
+    }
+
+    public func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+        let command = KeyValueCommand(action: owner.map { .openOwnedSession($0) } ?? .openSession)
+        propose(CommandList.encode([command]), requiring: command.requiredLevel, completion)
     }
 
     public func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {

@@ -1,4 +1,5 @@
 // The broker's streams: pipelined produce, and consuming as records or as whole batches.
+import AccessControl
 import Base
 import Broker
 import Cluster
@@ -32,8 +33,15 @@ extension BrokerGRPCService {
                     return true
                 }
                 // The writer is the last to end: the reader may still wait for a client that says no more.
-                while let isWriter = try await group.next(), !isWriter {}
+                var refusal: AccessRefusal?
+                var isWritten = false
+                while !isWritten, let result = await group.nextResult() {
+                    // The batches before a refused one may be stored, so they get their answers first.
+                    if let found = result.refusal { refusal = found } else { isWritten = try result.get() }
+                }
                 group.cancelAll()
+                while let result = await group.nextResult() { refusal = refusal ?? result.refusal }
+                if let refusal { throw refusal }
             }
             if window.isCut { throw Self.shuttingDown(nil, "go on") }
         } onCancelRPC: {
@@ -41,11 +49,20 @@ extension BrokerGRPCService {
         }
     }
 
+    /// A batch beyond a rate is answered as not stored, and the stream goes on.
+    private static func batchWithinRates(_ request: Strata_V1_ProduceRequest) throws(RequestError) -> [UInt8] {
+        let caller = Caller.ofCall
+        do { try caller.admit() } catch { throw .unavailable(error.sentence) }
+        let batch = try request.batch(now: now)
+        caller.count(bytes: batch.count)
+        return batch
+    }
+
     /// Starts one request of a stream when there is room. False when the stream is over.
     private func admit(_ request: Strata_V1_ProduceRequest, to window: ProduceWindow) async -> Bool {
         let batch: [UInt8]
         do throws(RequestError) {
-            batch = try request.batch(now: Self.now)
+            batch = try Self.batchWithinRates(request)
         } catch {
             guard await window.enter(bytes: 0) else { return false }
             window.answer(.init(request.requestID, .failure(error)), bytes: 0)
@@ -183,6 +200,8 @@ extension BrokerGRPCService {
             let wait = request.follow ? Self.followMilliseconds : 0
             while !end.isReached {
                 if !request.follow, offset >= offsets.highWatermark { return }
+                // A follower whose permission is gone is ended also while no records come.
+                try Caller.ofCall.require(.read, .topic(request.topic))
                 let (from, begun) = (offset, ContinuousClock.now)
                 let fetched: FetchedBatches
                 do {
@@ -344,4 +363,8 @@ extension BrokerGRPCService {
                 StatusMetadata.nextOffset: "\(next)",
             ])
     }
+}
+
+extension Result<Bool, any Error> {
+    fileprivate var refusal: AccessRefusal? { if case .failure(let error) = self { error as? AccessRefusal } else { nil } }
 }

@@ -1,5 +1,6 @@
 // The broker over gRPC: topics, metadata and single batches. It only translates; a request that reaches a node that
 // does not lead is answered with the leader's address. The streams are in BrokerGRPCService+Streams.swift.
+import AccessControl
 import Base
 import Broker
 import Cluster
@@ -69,10 +70,14 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
     }
 
     /// The node's picture; fails as UNAVAILABLE while the node has just started and can't tell which topics there are.
+    /// It has only the topics for which the caller has a permission.
     private func describe(_ topics: [String]) async throws -> ClusterDescription {
-        try await pending.run(.read) {
+        var cluster = try await pending.run(.read) {
             broker.describe(topics: topics, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
         }.orStatus()
+        let grants = try Caller.ofCall.currentGrants()
+        cluster.topics.removeAll { !grants.allowsAnyAction(on: .topic($0.name)) }
+        return cluster
     }
 
     func initProducer(

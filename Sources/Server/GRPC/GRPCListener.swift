@@ -17,6 +17,7 @@ struct GRPCListener: Service {
     var gate = ConnectionGate()
     let diagnostics: Diagnostics
     let logger: Logger
+    var access = AccessInterceptor(authenticator: .off, rules: GRPCRules())
 
     /// How long calls may take to end after their connections. What is left then ends with the process.
     private static let closingPeriod = Duration.seconds(2)
@@ -26,7 +27,7 @@ struct GRPCListener: Service {
         let server = GRPCServer(
             transport: try GRPCServerSettings.transport(
                 address: address, diagnostics: diagnostics, connections: connections, open: open, gate: gate),
-            services: services, interceptorPipeline: operations.interceptors)
+            services: services, interceptorPipeline: operations.interceptors + access.pipeline)
         let (serving, served) = AsyncStream<Result<Void, any Error>>.makeStream()
         // Nobody's child, because nobody may cancel it: see OpenConnections. Its calls are its children and inherit the
         // executor.

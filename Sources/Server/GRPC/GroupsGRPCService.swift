@@ -1,5 +1,7 @@
 // Consumer groups over gRPC: it only translates. Refusals are data with Kafka's numbers; a request that reaches a node
-// that does not coordinate the group is answered with the one that does.
+// that does not coordinate the group is answered with the one that does. Lists show only the groups and topics for
+// which the caller has a permission.
+import AccessControl
 import Base
 import Broker
 import Cluster
@@ -109,10 +111,11 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     func fetchOffsets(
         request: Strata_V1_FetchOffsetsRequest, context: ServerContext
     ) async throws -> Strata_V1_FetchOffsetsResponse {
+        let grants = try Caller.ofCall.currentGrants()
         let result = await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
         return .with { response in
             switch result {
-            case .success(let offsets): response.offsets = offsets.map { Strata_V1_GroupOffset($0) }
+            case .success(let offsets): response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter { grants.allowsAnyAction(on: .topic($0.topic)) }
             case .failure(let error): response.error = Strata_V1_GroupError(error)
             }
         }
@@ -132,11 +135,12 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     func listGroups(
         request: Strata_V1_ListGroupsRequest, context: ServerContext
     ) async throws -> Strata_V1_ListGroupsResponse {
+        let grants = try Caller.ofCall.currentGrants()
         let result = await pending.run(.read) { groups.list(completion: $0) }
         return .with { response in
             switch result {
             case .success(let listing):
-                response.groups = listing.groups.map { Strata_V1_GroupSummary($0) }
+                response.groups = listing.groups.filter { grants.allowsAnyAction(on: .group($0.name)) }.map { Strata_V1_GroupSummary($0) }
                 response.coordinators = listing.coordinators
                 response.coordinatorCount = listing.coordinatorCount
             case .failure(let error): response.error = Strata_V1_GroupError(error)
@@ -147,6 +151,7 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     func describeGroup(
         request: Strata_V1_DescribeGroupRequest, context: ServerContext
     ) async throws -> Strata_V1_DescribeGroupResponse {
+        let grants = try Caller.ofCall.currentGrants()
         let described = await pending.run(.read) { groups.describe(request.group, completion: $0) }
         let offsets = await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
         return .with { response in
@@ -157,10 +162,11 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
                 response.assignor = group.assignor
                 response.members = group.members.map { member in
                     var message = Strata_V1_GroupMember(member)
-                    message.assignment = named(member.assignment)
+                    message.assignment = named(member.assignment).filter { grants.allowsAnyAction(on: .topic($0.topic)) }
+                    message.subscribedTopics.removeAll { !grants.allowsAnyAction(on: .topic($0)) }
                     return message
                 }
-                response.offsets = offsets.map { Strata_V1_GroupOffset($0) }
+                response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter { grants.allowsAnyAction(on: .topic($0.topic)) }
             case (.failure(let error), _), (_, .failure(let error)): response.error = Strata_V1_GroupError(error)
             }
         }

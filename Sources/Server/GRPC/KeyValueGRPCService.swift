@@ -19,7 +19,7 @@ struct KeyValueGRPCService: Strata_V1_KeyValue.SimpleServiceProtocol {
 
     func put(request: Strata_V1_PutRequest, context: ServerContext) async throws -> Strata_V1_PutResponse {
         let write = KeyValueWrite.put(key: Array(request.key), value: Array(request.value))
-        let session = request.hasSession ? WriteSequence(request.session) : nil
+        let session = request.hasSession ? try ownSession(request.session) : nil
         let revision = try await pending.run(.write) {
             keyValue.write(write, session: session, completion: $0)
         }.orStatus()
@@ -45,7 +45,7 @@ struct KeyValueGRPCService: Strata_V1_KeyValue.SimpleServiceProtocol {
     }
 
     func delete(request: Strata_V1_DeleteRequest, context: ServerContext) async throws -> Strata_V1_DeleteResponse {
-        let session = request.hasSession ? WriteSequence(request.session) : nil
+        let session = request.hasSession ? try ownSession(request.session) : nil
         let revision = try await pending.run(.write) {
             keyValue.write(.delete(key: Array(request.key)), session: session, completion: $0)
         }.orStatus()

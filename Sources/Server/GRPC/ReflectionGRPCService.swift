@@ -10,13 +10,14 @@ import SwiftProtobuf
 struct ReflectionGRPCService: RegistrableRPCService {
     /// Older tools know only the second; the messages are the same.
     private static let names = ["grpc.reflection.v1.ServerReflection", "grpc.reflection.v1alpha.ServerReflection"]
+    static let methods = names.map { MethodDescriptor(fullyQualifiedService: $0, method: "ServerReflectionInfo") }
 
     let files: DescriptorIndex
 
     func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {
-        for name in Self.names {
+        for method in Self.methods {
             router.registerHandler(
-                forMethod: MethodDescriptor(fullyQualifiedService: name, method: "ServerReflectionInfo"),
+                forMethod: method,
                 deserializer: ProtobufDeserializer<Grpc_Reflection_V1_ServerReflectionRequest>(),
                 serializer: ProtobufSerializer<Grpc_Reflection_V1_ServerReflectionResponse>()
             ) { request, _ in

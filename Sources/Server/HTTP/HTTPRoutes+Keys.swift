@@ -135,7 +135,8 @@ extension HTTPRoutes {
     private func increment(_ key: [UInt8], by: Int64, _ session: WriteSequence?, _ caller: Caller) async throws
         -> Response
     {
-        try caller.require(.write, .key(key))
+        try caller.require(.increment(key: key, by: by))
+        if let failure = caller.failure(usingSession: session?.client) { throw failure }
         let bits = try await pending.run(.write) {
             store.write(.increment(key: key, by: by), session: session, completion: $0)
         }.get()
@@ -147,6 +148,7 @@ extension HTTPRoutes {
 
     private func write(_ write: KeyValueWrite, _ session: WriteSequence?, _ caller: Caller) async throws -> Response {
         try caller.require(write)
+        if let failure = caller.failure(usingSession: session?.client) { throw failure }
         let index = try await pending.run(.write) { store.write(write, session: session, completion: $0) }.get()
         var body = JSONText()
         body.write("success", true)

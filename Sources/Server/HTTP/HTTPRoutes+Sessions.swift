@@ -37,7 +37,8 @@ extension HTTPRoutes {
 
     func openSession(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         _ = try query(request, known: [])
-        let client = try await pending.run(.write) { store.openSession(completion: $0) }.get()
+        let owner = context.caller.sessionOwner
+        let client = try await pending.run(.write) { store.openSession(of: owner, completion: $0) }.get()
         var body = JSONText()
         body.write("success", true)
         body.write("client", client)
@@ -48,6 +49,7 @@ extension HTTPRoutes {
         guard let client = try number("client", in: try query(request, known: ["client"])) else {
             throw HTTPProblem.badRequest("the parameter 'client' is missing; write /session?client=17")
         }
+        if let failure = context.caller.failure(usingSession: client) { throw failure }
         _ = try await pending.run(.write) { store.closeSession(client, completion: $0) }.get()
         var body = JSONText()
         body.write("success", true)

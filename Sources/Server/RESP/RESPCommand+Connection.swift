@@ -1,11 +1,10 @@
 // The commands with which client libraries introduce themselves and ask who is there:
 //
 //   HELLO [2|3 [AUTH user password] [SETNAME name]]
-//   AUTH [user] password
+//   AUTH user password | AUTH token
 //   CLIENT ID | INFO | GETNAME | SETNAME name | SETINFO LIB-NAME|LIB-VER value | NO-EVICT on|off | NO-TOUCH on|off
 //
-// There are no users but `default`, who needs no password: whatever is given for it is right, as in Redis without a
-// password.
+// This file only reads credentials; ``RESPAccess`` judges them. No reply may repeat them.
 import NIOCore
 
 /// What HELLO asks for.
@@ -32,11 +31,12 @@ extension RESPRequest {
             return .reply(.error("NOPROTO unsupported protocol version: this server speaks 2 and 3"))
         }
         var hello = RESPHello(version: Int(version))
+        var credentials: Credentials?
         var index = 2
         while index < count {
             switch parser.withArgument(index, CommandName.pack) {
             case CommandName.auth where index + 2 < count:
-                if let refusal = refusal(ofUser: parser.argument(index + 1)) { return .reply(refusal) }
+                credentials = password(parser, at: index + 1)
                 index += 3
             case CommandName.setName where index + 1 < count:
                 let name = parser.argument(index + 1)
@@ -49,26 +49,25 @@ extension RESPRequest {
                 return .reply(.error("ERR Syntax error in HELLO option '\(option)'"))
             }
         }
-        return .hello(hello)
+        return credentials.map { .signIn($0, hello) } ?? .hello(hello)
     }
 
     static func authentication(_ parser: RESPParser) -> RESPRequest {
         switch parser.argumentCount {
         case 1: return wrongArity("auth")
-        case 2:
-            return .reply(
-                .error(
-                    "ERR AUTH <password> called without any password configured for the default user. "
-                        + "Are you sure your "
-                        + "configuration is correct?"))
-        case 3: return .reply(refusal(ofUser: parser.argument(1)) ?? .ok)
+        case 2: return .signIn(.token(String(decoding: credential(parser, 1), as: UTF8.self)), nil)
+        case 3: return .signIn(password(parser, at: 1), nil)
         default: return .reply(.error("ERR syntax error"))
         }
     }
 
-    private static func refusal(ofUser user: [UInt8]) -> RESPReply? {
-        user.elementsEqual("default".utf8)
-            ? nil : .error("WRONGPASS invalid username-password pair or user is disabled.")
+    private static func password(_ parser: RESPParser, at index: Int) -> Credentials {
+        .password(user: String(decoding: credential(parser, index), as: UTF8.self), credential(parser, index + 1))
+    }
+
+    /// An argument that is cut here is still too long to be right.
+    private static func credential(_ parser: RESPParser, _ index: Int) -> [UInt8] {
+        parser.withArgument(index) { Array($0.prefix(Credentials.fieldBytesMax)) }
     }
 
     static func clientSetting(_ parser: RESPParser) -> RESPRequest {

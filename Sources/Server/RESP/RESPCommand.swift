@@ -15,6 +15,8 @@ enum RESPRequest {
     case reply(RESPReply)
     /// HELLO: the protocol version from here on, and the client's name.
     case hello(RESPHello)
+    /// AUTH, or HELLO with AUTH, which takes effect only if the credentials are right.
+    case signIn(Credentials, RESPHello?)
     /// CLIENT: about the connection itself.
     case client(RESPClientRequest)
     case info

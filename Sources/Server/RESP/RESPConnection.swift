@@ -81,6 +81,7 @@ final class RESPConnection: ChannelDuplexHandler {
     private var held: RESPRequest?
     private var version = 2
     private var client: RESPClient
+    private var access: RESPAccess
 
     /// Answers in request order, from the oldest that is not written.
     private var slots = CircularBuffer<Slot>()
@@ -100,8 +101,9 @@ final class RESPConnection: ChannelDuplexHandler {
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
         service: any KeyValueService, status: any NodeStatusService, mailbox: CompletionMailbox, id: UInt64,
-        operations: RESPOperations = RESPOperations(RequestMetrics())
+        operations: RESPOperations = RESPOperations(RequestMetrics()), authenticator: Authenticator = .off
     ) {
+        access = RESPAccess(authenticator)
         self.operations = operations
         client = RESPClient(id: id)
         self.service = service
@@ -243,7 +245,8 @@ extension RESPConnection {
     /// True when all that has arrived was started; false when something has to wait.
     private func startRequests(_ context: ChannelHandlerContext) -> Bool {
         now = MonotonicClock.now()
-        while stage == .open, !isDraining {
+        access.tryCertificate(of: context.channel)
+        while stage == .open, !isDraining, !access.isSigningIn {
             guard slots.last?.reply?.endsConnection != true else { return false }
             guard slots.count < RESPLimits.pipelinedRequestsMax, context.channel.isWritable,
                 requestBytesInFlight < RESPLimits.pipelinedBytesMax, replyBytesHeld < RESPLimits.heldReplyBytesMax
@@ -251,9 +254,10 @@ extension RESPConnection {
             if held == nil {
                 do {
                     guard try parser.parse() else { return true }
-                    held =
+                    let request =
                         readOfMulti.map { RESPRequest(behindMulti: parser, cameWithIt: $0 == readCount) }
                         ?? RESPRequest(parser)
+                    held = access.screen(request, bytes: parser.argumentBytes, on: context.channel)
                     parser.consume()
                 } catch {
                     reply(.fatal("ERR Protocol error: \(error.sentence)"))
@@ -290,6 +294,7 @@ extension RESPConnection {
             version = wanted.version ?? version
             client.name = wanted.name ?? client.name
             reply(.greeting(version: version, id: client.id))
+        case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
             reply(client.answer(request, version: version, channel: context?.channel))
         case .get(let key):
@@ -304,13 +309,24 @@ extension RESPConnection {
         case .openSession:
             guard enter(.writing) else { return false }
             let ticket = track(newSlot(operations.session, isNumber: true))
-            service.openSession { ticket.post(.written($0)) }
+            service.openSession(of: access.caller?.sessionOwner) { ticket.post(.written($0)) }
         case .closeSession(let client):
             guard enter(.writing) else { return false }
             let ticket = track(newSlot(operations.session))
             service.closeSession(client) { ticket.post(.written($0)) }
         }
         return true
+    }
+
+    /// Nothing behind an AUTH is parsed until its outcome takes its place in the order.
+    private func signIn(_ credentials: Credentials, _ hello: RESPHello?) {
+        guard let handle, let channel = context?.channel else { return }
+        access.beginSignIn(credentials, on: channel) { result in
+            let connection = handle.value
+            guard connection.stage == .open else { return }
+            connection.held = connection.access.endSignIn(result, hello)
+            connection.proceed()
+        }
     }
 
     /// Joins or opens a phase; false while another kind of request is in flight.
@@ -353,7 +369,9 @@ extension RESPConnection {
         switch outcome {
         case .written(.success(let value)):
             finish(sequence, with: slot(sequence).isNumber ? .integer(Int(truncatingIfNeeded: value)) : .ok)
-        case .read(.success(let value)): finish(sequence, with: value.map { .bulk($0) } ?? .null)
+        case .read(.success(let value)):
+            access.caller?.count(bytes: value?.count ?? 0)
+            finish(sequence, with: value.map { .bulk($0) } ?? .null)
         case .written(.failure(let failure)), .read(.failure(let failure)):
             let outcome = RequestOutcome(failure)
             let name = slot(sequence).operation.nameFailure(outcome, why: "\(failure)")

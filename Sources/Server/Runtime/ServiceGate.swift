@@ -43,8 +43,12 @@ extension ServiceGate: KeyValueService {
     }
 
     func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+        openSession(of: nil, completion: completion)
+    }
+
+    func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }
-        current.keyValue.openSession(completion: completion)
+        current.keyValue.openSession(of: owner, completion: completion)
     }
 
     func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {

@@ -113,6 +113,15 @@ final class Authenticator: Sendable {
         throw refusal
     }
 
+    /// The same with the outcome as a value.
+    func attempt(_ credentials: Credentials?, from origin: RequestOrigin) async -> Result<Caller, AccessRefusal> {
+        do {
+            return .success(try await authenticate(credentials, from: origin))
+        } catch {
+            return .failure(error)
+        }
+    }
+
     private func admit(_ user: User, by proof: Caller.Proof, _ origin: RequestOrigin) throws(AccessRefusal) -> Caller {
         if let connection = origin.connection {
             guard limits.admit(connection, of: user.name) else {

@@ -48,7 +48,10 @@ final class Caller: Sendable {
     /// What the caller may do now.
     var grants: Grants { (try? currentGrants()) ?? .nothing }
 
-    private func currentGrants() throws(AccessRefusal) -> Grants {
+    private var title: String { user.map { "user " + $0 } ?? "a node" }
+
+    /// As ``grants``, for answers that must fail rather than look empty.
+    func currentGrants() throws(AccessRefusal) -> Grants {
         switch identity {
         case .stranger: throw .noCredentials
         case .anyone: return .all
@@ -94,13 +97,25 @@ final class Caller: Sendable {
         try require(action, kind.name) { $0.allowsSome(action, kind) }
     }
 
+    /// Throws unless the caller may do something with the resource.
+    func requireAnyAction(on resource: Resource) throws(AccessRefusal) {
+        try requireAuthenticated()
+        guard !grants.allowsAnyAction(on: resource) else { return }
+        let sentence = "\(title) has no permission for \(resource.auditName); ask an administrator for one"
+        throw refuse(AccessRefusal(.denied, sentence), "describe", resource.auditName)
+    }
+
     /// Throws unless the caller has the role `admin`.
     func requireAdministrator() throws(AccessRefusal) {
         try require(.manage, "* (the role admin)") { $0.isAdministrator }
     }
 
     /// Throws unless the caller's credentials still hold.
-    func requireAuthenticated() throws(AccessRefusal) { try require(.read, "") { _ in true } }
+    func requireAuthenticated() throws(AccessRefusal) {
+        // A node's certificate is for its peers only.
+        if case .node = identity { try require(.read, .cluster) }
+        try require(.read, "") { _ in true }
+    }
 
     private func require(
         _ action: Action, _ resource: @autoclosure () -> String, where isAllowed: (Grants) -> Bool
@@ -114,7 +129,7 @@ final class Caller: Sendable {
         }
         if isAllowed(grants) { return }
         let sentence =
-            "\(user.map { "user " + $0 } ?? "a node") lacks the permission \(action.name):\(resource()); "
+            "\(title) lacks the permission \(action.name):\(resource()); "
             + "ask an administrator for it"
         throw refuse(AccessRefusal(.denied, sentence), action.name, resource())
     }

@@ -1,0 +1,38 @@
+// Ties a session to the user who opened it. Client numbers are easy to guess, and whoever writes in another's session
+// can read its answers or have its next write acknowledged without being applied. So a client number names its owner,
+// and front ends compare it with the caller. Numbers must stay below 2^53, which JSON readers hold exactly.
+public import Cluster
+
+/// The owner of a session, in bits 37 to 52 of its client number.
+public struct SessionOwner: Hashable, Sendable {
+    private static let shift: UInt64 = 37
+
+    /// Never 0.
+    let tag: UInt16
+
+    init?(tag: UInt16) {
+        guard tag != 0 else { return nil }
+        self.tag = tag
+    }
+
+    /// The owner for a user's id. Ids that differ by a multiple of 65,535 are the same owner.
+    public init(userID: UInt64) { tag = UInt16(userID % UInt64(UInt16.max)) + 1 }
+
+    /// Whether the session is this owner's, or was opened without an owner.
+    public func mayUse(client: UInt64) -> Bool {
+        let named = client >> Self.shift
+        return named == 0 || named == UInt64(tag)
+    }
+
+    /// The client number of the session that this owner opens at a revision.
+    func client(at revision: UInt64) -> UInt64 { UInt64(tag) << Self.shift | revision & (1 << Self.shift - 1) }
+}
+
+extension KeyValueService {
+    /// A store that knows no users opens every session without an owner.
+    public func openSession(
+        of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        openSession(completion: completion)
+    }
+}
