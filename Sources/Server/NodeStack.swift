@@ -26,6 +26,8 @@ struct NodeStack {
             knownRuns: starts.peers, formed: folder.identity.cluster, certificates: certificates)
         let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem)
         let gate = ServiceGate(directory: directory)
+        let authenticator = try Authenticator.ofNode(
+            configuration, gate: gate, connections: connections, logger: logger)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bound before anybody is told of it; without peers there is nobody to listen to.
@@ -51,8 +53,9 @@ struct NodeStack {
                 configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
                 transport: transport, gate: gate, fileSystem: fileSystem, switches: switches, fatal: fatal,
                 logger: logger),
-            try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, connections, logger),
+            try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, authenticator, logger),
         ]
+        if let audit = authenticator.audit { services.insert(audit, at: 0) }
         services += listeners
         if let http = configuration.http {
             let console = Console(configuration, gate: gate, requests: metrics.requests)
@@ -61,11 +64,12 @@ struct NodeStack {
                     address: http, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
                     group: group, diagnostics: runtime.inbox.diagnostics, logger: logger,
                     routes: [console.addRoutes],
-                    requests: metrics.requests, addresses: configuration.toldAddresses,
+                    authenticator: authenticator, requests: metrics.requests, addresses: configuration.toldAddresses,
                     connections: connections, exposure: configuration.exposure,
                     metrics: {
                         metrics.exposition(
                             gate: gate, host: runtime.inbox.counters, diagnostics: runtime.inbox.diagnostics)
+                            + authenticator.exposition()
                     },
                     onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) }))
             services.append(console)
@@ -75,7 +79,7 @@ struct NodeStack {
                 RESPListener(
                     address: resp, store: gate, status: gate, group: group, requests: metrics.requests,
                     diagnostics: runtime.inbox.diagnostics, connections: connections,
-                    logger: logger))
+                    authenticator: authenticator, logger: logger))
         }
         if let certificates { services.append(CertificateReload(certificates: certificates, logger: logger)) }
         if certificates != nil { services.append(RemovedPeers(gate: gate, logger: logger)) }
@@ -87,8 +91,10 @@ struct NodeStack {
     /// The listener of clients' and peers' calls.
     private static func grpc(
         _ configuration: ServerConfiguration, _ gate: ServiceGate, _ directory: PeerDirectory, _ inbox: HostInbox,
-        _ requests: RequestMetrics, _ connections: ConnectionGate, _ logger: Logger
+        _ requests: RequestMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) throws -> GRPCListener {
+        let connections = authenticator.connections
+        let rules = GRPCRules { gate.topicName($0) }
         let operations = GRPCOperations(requests)
         let descriptors = try DescriptorIndex()
         return GRPCListener(
@@ -103,6 +109,6 @@ struct NodeStack {
                 ReflectionGRPCService(files: descriptors),
             ],
             operations: operations, connections: requests.grpc, gate: connections, diagnostics: inbox.diagnostics,
-            logger: logger)
+            logger: logger, access: AccessInterceptor(authenticator: authenticator, rules: rules))
     }
 }

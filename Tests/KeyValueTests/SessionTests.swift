@@ -206,6 +206,16 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         #expect(KeyValueLimits.check(key: KeyValueLimits.reservedPrefix + [1]) != nil)
     }
 
+    @Test func aClientNumberNamesItsOwner() throws {
+        let fed = try Fed(.lsm)
+        let (ada, bob) = (SessionOwner(userID: 65_534), SessionOwner(userID: 7))
+        let client = try fed.one(CommandList.encode([KeyValueCommand(action: .openOwnedSession(ada))])).get()
+        #expect(ada.mayUse(client: client) && !bob.mayUse(client: client))
+        #expect(client < 1 << 53)
+        #expect(try fed.one(add("n", 2, WriteSequence(client: client, sequence: 1))).get() == 2)
+        #expect(try bob.mayUse(client: fed.open()))
+    }
+
     @Test func damagedListsAreRefused() throws {
         let list = CommandList.encode([
             KeyValueCommand(action: .increment(key: [1, 2], by: 3), session: WriteSequence(client: 1, sequence: 2)),

@@ -58,7 +58,9 @@ enum CommandList {
     static let headerBytes = 20
     private static let timePosition = 12
 
-    private enum Kind: UInt8 { case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4, openOwnedSession = 5 }
+    private enum Kind: UInt8 {
+        case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4, openOwnedSession = 5
+    }
     /// Beside the kind: the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
 
@@ -210,7 +212,9 @@ enum CommandList {
         case .openSession:
             return reader.isAtEnd ? KeyValueCommand(action: .openSession, session: session) : nil
         case .openOwnedSession:
-            guard let tag = reader.read(UInt16.self), let owner = SessionOwner(tag: tag), reader.isAtEnd else { return nil }
+            guard let tag = reader.read(UInt16.self), let owner = SessionOwner(tag: tag), reader.isAtEnd else {
+                return nil
+            }
             return KeyValueCommand(action: .openOwnedSession(owner), session: session)
         case .closeSession:
             guard let client = reader.read(UInt64.self), reader.isAtEnd else { return nil }

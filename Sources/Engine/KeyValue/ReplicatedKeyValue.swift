@@ -43,7 +43,9 @@ public final class ReplicatedKeyValue: KeyValueService {
         openSession(of: nil, completion: completion)
     }
 
-    public func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    public func openSession(
+        of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
         let command = KeyValueCommand(action: owner.map { .openOwnedSession($0) } ?? .openSession)
         propose(CommandList.encode([command]), requiring: command.requiredLevel, completion)
     }

@@ -37,6 +37,7 @@ struct NodeOptions: ParsableArguments {
     var rack: String?
 
     @OptionGroup var listeners: ListenerOptions
+    @OptionGroup var access: AccessOptions
 
     @Option(help: Setting.transport.flagHelp)
     var transport: String?
@@ -122,7 +123,7 @@ struct NodeOptions: ParsableArguments {
             (.featureLevel, featureLevel), (.fault, fault), (.data, data), (.logLevel, logLevel),
             (.logFormat, logFormat), (.traceFile, traceFile), (.traceSampling, traceSampling),
         ]
-        for (setting, text) in given + listeners.given {
+        for (setting, text) in given + listeners.given + access.given {
             guard let text else { continue }
             if let problem = setting.problem(with: text) {
                 // What no parser of command lines would take is a usage error.

@@ -32,6 +32,7 @@ struct ServerConfiguration: Sendable {
     /// See ``checkExposure()``.
     var allowsInsecureListen = false
     var connectionLimits = ConnectionLimits()
+    var access = AccessSettings()
     var switches = Switches()
     /// Of the files that the lsm engine writes from now on.
     var compression = BlockCompression.none
@@ -126,6 +127,7 @@ struct ServerConfiguration: Sendable {
         logLevel = try text(.logLevel).flatMap { Logger.Level(rawValue: $0) } ?? .info
         if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
         consoleReports = try text(.consoleReports)
+        access = try AccessSettings(text, tls: tls?.mode, data: data)
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
     }

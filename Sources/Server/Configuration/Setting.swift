@@ -151,7 +151,7 @@ struct Setting: Hashable, Sendable {
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,
-        ] + ofListeners
+        ] + ofListeners + ofAccess
 }
 
 extension Setting.Kind {

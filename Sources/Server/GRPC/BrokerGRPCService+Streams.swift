@@ -366,5 +366,7 @@ extension BrokerGRPCService {
 }
 
 extension Result<Bool, any Error> {
-    fileprivate var refusal: AccessRefusal? { if case .failure(let error) = self { error as? AccessRefusal } else { nil } }
+    fileprivate var refusal: AccessRefusal? {
+        if case .failure(let error) = self { error as? AccessRefusal } else { nil }
+    }
 }

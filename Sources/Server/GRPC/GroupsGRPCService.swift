@@ -115,7 +115,10 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
         let result = await pending.run(.read) { groups.offsets(of: request.group, completion: $0) }
         return .with { response in
             switch result {
-            case .success(let offsets): response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter { grants.allowsAnyAction(on: .topic($0.topic)) }
+            case .success(let offsets):
+                response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter {
+                    grants.allowsAnyAction(on: .topic($0.topic))
+                }
             case .failure(let error): response.error = Strata_V1_GroupError(error)
             }
         }
@@ -140,7 +143,9 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
         return .with { response in
             switch result {
             case .success(let listing):
-                response.groups = listing.groups.filter { grants.allowsAnyAction(on: .group($0.name)) }.map { Strata_V1_GroupSummary($0) }
+                response.groups = listing.groups.filter { grants.allowsAnyAction(on: .group($0.name)) }.map {
+                    Strata_V1_GroupSummary($0)
+                }
                 response.coordinators = listing.coordinators
                 response.coordinatorCount = listing.coordinatorCount
             case .failure(let error): response.error = Strata_V1_GroupError(error)
@@ -162,11 +167,15 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
                 response.assignor = group.assignor
                 response.members = group.members.map { member in
                     var message = Strata_V1_GroupMember(member)
-                    message.assignment = named(member.assignment).filter { grants.allowsAnyAction(on: .topic($0.topic)) }
+                    message.assignment = named(member.assignment).filter {
+                        grants.allowsAnyAction(on: .topic($0.topic))
+                    }
                     message.subscribedTopics.removeAll { !grants.allowsAnyAction(on: .topic($0)) }
                     return message
                 }
-                response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter { grants.allowsAnyAction(on: .topic($0.topic)) }
+                response.offsets = offsets.map { Strata_V1_GroupOffset($0) }.filter {
+                    grants.allowsAnyAction(on: .topic($0.topic))
+                }
             case (.failure(let error), _), (_, .failure(let error)): response.error = Strata_V1_GroupError(error)
             }
         }

@@ -257,14 +257,15 @@ extension RESPConnection {
                     let request =
                         readOfMulti.map { RESPRequest(behindMulti: parser, cameWithIt: $0 == readCount) }
                         ?? RESPRequest(parser)
-                    held = access.screen(request, bytes: parser.argumentBytes, on: context.channel)
+                    let bytes = parser.argumentBytes
                     parser.consume()
+                    held = access.screen(request, bytes: bytes, on: context.channel)
                 } catch {
                     reply(.fatal("ERR Protocol error: \(error.sentence)"))
                     return false
                 }
             }
-            if let request = held {
+            if stage == .open, let request = held {
                 guard start(request) else { return false }
                 held = nil
             }

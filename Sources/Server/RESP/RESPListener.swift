@@ -13,12 +13,13 @@ struct RESPListener: Service {
     let requests: RequestMetrics
     let diagnostics: Diagnostics
     var connections = ConnectionGate()
+    var authenticator = Authenticator.off
     let logger: Logger
 
     func run() async throws {
         let server = try await RESPServer.start(
             host: address.host, port: address.port, group: group, service: store, status: status,
-            requests: requests, diagnostics: diagnostics, gate: connections)
+            requests: requests, diagnostics: diagnostics, gate: connections, authenticator: authenticator)
         logger.info("RESP is listening", metadata: ["port": "\(server.port)"])
         try? await gracefulShutdown()
         await server.close()

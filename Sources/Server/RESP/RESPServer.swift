@@ -82,7 +82,8 @@ final class RESPServer: Sendable {
         host: String, port: Int, group: any EventLoopGroup, service: any KeyValueService,
         status: any NodeStatusService, connectionsMax: Int = RESPLimits.connectionsMax,
         requests: RequestMetrics = RequestMetrics(),
-        diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate()
+        diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate(),
+        authenticator: Authenticator = .off
     ) async throws -> RESPServer {
         let connections = Connections(most: connectionsMax)
         let operations = RESPOperations(requests)
@@ -117,7 +118,7 @@ final class RESPServer: Sendable {
                     try channel.pipeline.syncOperations.addHandler(
                         RESPConnection(
                             service: service, status: status, mailbox: mailbox, id: connections.nextID(),
-                            operations: operations))
+                            operations: operations, authenticator: authenticator))
                 }
             }
         do {

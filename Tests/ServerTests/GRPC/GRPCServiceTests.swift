@@ -19,13 +19,15 @@ typealias LoopbackTransport = HTTP2ClientTransport.Posix
 /// Serves the services on a free port while `body` runs.
 func withGRPCServices(
     _ broker: FakeBroker, _ store: FakeStore = FakeStore(), operations: GRPCOperations = GRPCOperations(),
-    beside others: [any RegistrableRPCService] = [], _ body: @escaping @Sendable (Int) async throws -> Void
+    beside others: [any RegistrableRPCService] = [], authenticator: Authenticator = .off,
+    _ body: @escaping @Sendable (Int) async throws -> Void
 ) async throws {
     let server = GRPCServer(
         transport: try GRPCServerSettings.transport(address: ListenAddress(parsing: "127.0.0.1:0")),
         services: [BrokerGRPCService(broker: broker, operations: operations), KeyValueGRPCService(keyValue: store)]
             + others,
-        interceptorPipeline: operations.interceptors)
+        interceptorPipeline: operations.interceptors
+            + AccessInterceptor(authenticator: authenticator, rules: GRPCRules()).pipeline)
     try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await server.serve() }
         let port = try await server.listeningAddress?.ipv4?.port ?? 0

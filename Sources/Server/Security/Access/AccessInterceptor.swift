@@ -30,9 +30,11 @@ struct AccessInterceptor: ServerInterceptor {
         let field = request.metadata[stringValues: "authorization"].first { _ in true }
         let caller = try await authenticator.authenticate(
             field.map { Credentials(authorization: $0) },
-            from: RequestOrigin(authenticator.connections.connection(of: context), on: .grpc))
+            from: origin(context))
         let method = context.descriptor
-        guard let rule = rules[method] else { throw caller.refuse(GRPCRule.missing, "call", method.fullyQualifiedMethod) }
+        guard let rule = rules[method] else {
+            throw caller.refuse(GRPCRule.missing, "call", method.fullyQualifiedMethod)
+        }
         if rule.shape == .upload {
             var checked = request
             checked.messages = RPCAsyncSequence(
@@ -40,12 +42,14 @@ struct AccessInterceptor: ServerInterceptor {
                     try rule.check(message, caller)
                     return message
                 })
-            return Self.answer(try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }, caller) { $0 }
+            return Self.answer(try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }, caller)
+            { $0 }
         }
         let single = try await ServerRequest(stream: request)
         let message = single.message
         try rule.check(message, caller)
-        try caller.admit(bytes: caller.countedBytes(of: message), isUrgent: method.service == Strata_V1_Admin.descriptor)
+        try caller.admit(
+            bytes: caller.countedBytes(of: message), isUrgent: method.service == Strata_V1_Admin.descriptor)
         let response: StreamingServerResponse<Output>
         do {
             response = try await Caller.$ofCall.withValue(caller) {
@@ -67,6 +71,17 @@ struct AccessInterceptor: ServerInterceptor {
         }
         guard rule.auditAction != nil || authenticator.limits.countsBytes else { return response }
         return try await Self.settle(response, rule, message, caller)
+    }
+
+    /// A client that hangs up at once still has an address, for the rates and for the audit log.
+    private func origin(_ context: ServerContext) -> RequestOrigin {
+        if let connection = authenticator.connections.connection(of: context) {
+            return RequestOrigin(connection, on: .grpc)
+        }
+        // gRPC names the kind of address first: ipv4:10.0.0.7:51334.
+        let address = String(context.remotePeer.drop { $0 != ":" }.dropFirst())
+        return RequestOrigin(
+            listener: .grpc, host: (try? ListenAddress(parsing: address))?.host ?? "", address: address)
     }
 
     /// A streaming method runs while its answers are written, after the interceptor has returned.
@@ -101,7 +116,9 @@ struct AccessInterceptor: ServerInterceptor {
     }
 
     /// The request is the event's detail. No administrative request holds a secret.
-    private static func record(_ rule: GRPCRule, _ message: any Sendable, _ caller: Caller, _ outcome: AuditEvent.Outcome) {
+    private static func record(
+        _ rule: GRPCRule, _ message: any Sendable, _ caller: Caller, _ outcome: AuditEvent.Outcome
+    ) {
         guard let action = rule.auditAction, caller.authenticator.audit != nil else { return }
         let detail = try? (message as? any SwiftProtobuf.Message)?.jsonString()
         caller.record(action, rule.subject(message).auditName, outcome, detail: detail ?? "")

@@ -16,7 +16,10 @@ extension Authenticator {
         }
         guard isActive else { return .unchecked }
         if case .anybody = access { return anonymous(from: origin(context)) }
-        let caller = try await authenticate(request.credentials, from: origin(context))
+        let source = origin(context)
+        // A client that hangs up at once would have no address, for the rates and for the audit log.
+        guard source.connection != nil else { throw AccessRefusal(.denied, "the connection is closed; open a new one") }
+        let caller = try await authenticate(request.credentials, from: source)
         var isUrgent = false
         switch access {
         case .page, .anybody, .authenticated: try caller.requireAuthenticated()

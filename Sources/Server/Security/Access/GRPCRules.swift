@@ -91,14 +91,22 @@ struct GRPCRules: Sendable {
         rules[Keys.Get.descriptor] = .needs(.read, Keys.Get.Input.self) { .key(Array($0.key)) }
         rules[Keys.Put.descriptor] = .needs(.write, Keys.Put.Input.self) { .key(Array($0.key)) }
         rules[Keys.Delete.descriptor] = .needs(.write, Keys.Delete.Input.self) { .key(Array($0.key)) }
-        rules[Keys.Increment.descriptor] = GRPCRule(Keys.Increment.Input.self) { try $1.require(.increment(key: Array($0.key), by: $0.by)) }
-        rules[Keys.OpenSession.descriptor] = GRPCRule(Keys.OpenSession.Input.self) { try $1.require(.write, some: .key) }
-        rules[Keys.CloseSession.descriptor] = GRPCRule(Keys.CloseSession.Input.self) { try $1.require(.write, some: .key) }
+        rules[Keys.Increment.descriptor] = GRPCRule(Keys.Increment.Input.self) {
+            try $1.require(.increment(key: Array($0.key), by: $0.by))
+        }
+        rules[Keys.OpenSession.descriptor] = GRPCRule(Keys.OpenSession.Input.self) {
+            try $1.require(.write, some: .key)
+        }
+        rules[Keys.CloseSession.descriptor] = GRPCRule(Keys.CloseSession.Input.self) {
+            try $1.require(.write, some: .key)
+        }
     }
 
     private mutating func addBroker() {
         typealias Log = Strata_V1_LogBroker.Method
-        rules[Log.CreateTopic.descriptor] = .needs(.manage, Log.CreateTopic.Input.self, audit: "topic.create") { .topic($0.name) }
+        rules[Log.CreateTopic.descriptor] = .needs(.manage, Log.CreateTopic.Input.self, audit: "topic.create") {
+            .topic($0.name)
+        }
         rules[Log.ListTopics.descriptor] = .authenticated(Log.ListTopics.Input.self)
         // Every client needs the nodes' addresses. A topic that is asked for by name is refused and not left out,
         // or a producer would take it for missing and try to create it.
@@ -106,30 +114,48 @@ struct GRPCRules: Sendable {
             try caller.requireAuthenticated()
             for topic in message.topics { try caller.requireAnyAction(on: .topic(topic)) }
         }
-        rules[Log.InitProducer.descriptor] = GRPCRule(Log.InitProducer.Input.self) { try $1.require(.write, some: .topic) }
+        rules[Log.InitProducer.descriptor] = GRPCRule(Log.InitProducer.Input.self) {
+            try $1.require(.write, some: .topic)
+        }
         rules[Log.Produce.descriptor] = .needs(.write, Log.Produce.Input.self) { .topic($0.topic) }
         rules[Log.ProduceStream.descriptor] = .needs(.write, Log.ProduceStream.Input.self, .upload) { .topic($0.topic) }
         rules[Log.Consume.descriptor] = .needs(.read, Log.Consume.Input.self, .download) { .topic($0.topic) }
-        rules[Log.ConsumeBatches.descriptor] = .needs(.read, Log.ConsumeBatches.Input.self, .download) { .topic($0.topic) }
+        rules[Log.ConsumeBatches.descriptor] = .needs(.read, Log.ConsumeBatches.Input.self, .download) {
+            .topic($0.topic)
+        }
     }
 
     private mutating func addAdministration() {
         typealias Admin = Strata_V1_Admin.Method
         typealias Backup = Strata_V1_Backup.Method
-        rules[Admin.DeleteTopic.descriptor] = .needs(.manage, Admin.DeleteTopic.Input.self, audit: "topic.delete") { .topic($0.name) }
-        rules[Admin.AddPartitions.descriptor] = .needs(.manage, Admin.AddPartitions.Input.self, audit: "topic.grow") { .topic($0.name) }
-        rules[Admin.ChangeTopic.descriptor] = .needs(.manage, Admin.ChangeTopic.Input.self, audit: "topic.change") { .topic($0.name) }
-        rules[Admin.DeleteRecords.descriptor] = .needs(.manage, Admin.DeleteRecords.Input.self, audit: "topic.trim") { .topic($0.topic) }
-        rules[Admin.PlacePartition.descriptor] = .needs(.manage, Admin.PlacePartition.Input.self, audit: "replicas.place") { _ in .cluster }
+        rules[Admin.DeleteTopic.descriptor] = .needs(.manage, Admin.DeleteTopic.Input.self, audit: "topic.delete") {
+            .topic($0.name)
+        }
+        rules[Admin.AddPartitions.descriptor] = .needs(.manage, Admin.AddPartitions.Input.self, audit: "topic.grow") {
+            .topic($0.name)
+        }
+        rules[Admin.ChangeTopic.descriptor] = .needs(.manage, Admin.ChangeTopic.Input.self, audit: "topic.change") {
+            .topic($0.name)
+        }
+        rules[Admin.DeleteRecords.descriptor] = .needs(.manage, Admin.DeleteRecords.Input.self, audit: "topic.trim") {
+            .topic($0.topic)
+        }
+        rules[Admin.PlacePartition.descriptor] = .needs(
+            .manage, Admin.PlacePartition.Input.self, audit: "replicas.place"
+        ) { _ in .cluster }
         rules[Admin.CheckPlacement.descriptor] = .needs(.manage, Admin.CheckPlacement.Input.self) { _ in .cluster }
-        rules[Admin.BalanceReplicas.descriptor] = .needs(.manage, Admin.BalanceReplicas.Input.self, audit: "replicas.balance") { _ in .cluster }
+        rules[Admin.BalanceReplicas.descriptor] = .needs(
+            .manage, Admin.BalanceReplicas.Input.self, audit: "replicas.balance"
+        ) { _ in .cluster }
         rules[Admin.DescribeNode.descriptor] = GRPCRule(Admin.DescribeNode.Input.self) { _, caller in
             // Members ask each other for `/cluster`.
             if case .node = caller.identity { return }
             try caller.require(.read, .cluster)
         }
         // A copy of the controller holds the hashes of all passwords.
-        rules[Backup.CopyGroup.descriptor] = GRPCRule(Backup.CopyGroup.Input.self, .download, audit: "backup.begin") { try $1.requireAdministrator() }
+        rules[Backup.CopyGroup.descriptor] = GRPCRule(Backup.CopyGroup.Input.self, .download, audit: "backup.begin") {
+            try $1.requireAdministrator()
+        }
     }
 
     private mutating func addGroups(_ topicName: @escaping @Sendable (UInt64) -> String?) {
@@ -151,15 +177,23 @@ struct GRPCRules: Sendable {
             for topic in message.subscribedTopics.names { try caller.require(.read, .topic(topic)) }
         }
         rules[Groups.LeaveGroup.descriptor] = .needs(.read, Groups.LeaveGroup.Input.self) { .group($0.group) }
-        rules[Groups.CommitOffsets.descriptor] = GRPCRule(Groups.CommitOffsets.Input.self) { try move(.read, $0.group, $0.offsets, $1) }
+        rules[Groups.CommitOffsets.descriptor] = GRPCRule(Groups.CommitOffsets.Input.self) {
+            try move(.read, $0.group, $0.offsets, $1)
+        }
         rules[Groups.CommitMany.descriptor] = GRPCRule(Groups.CommitMany.Input.self) { message, caller in
             try caller.require(.read, some: .group)
             for commit in message.commits { try move(.read, commit.group, commit.offsets, caller) }
         }
-        rules[Groups.FetchOffsets.descriptor] = .needs(.read, Groups.FetchOffsets.Input.self) { .group($0.group) }
+        rules[Groups.FetchOffsets.descriptor] = GRPCRule(Groups.FetchOffsets.Input.self) {
+            try $1.requireAnyAction(on: .group($0.group))
+        }
         rules[Groups.ListGroups.descriptor] = .authenticated(Groups.ListGroups.Input.self)
-        rules[Groups.DescribeGroup.descriptor] = .needs(.read, Groups.DescribeGroup.Input.self) { .group($0.group) }
-        rules[Groups.DeleteGroup.descriptor] = .needs(.manage, Groups.DeleteGroup.Input.self, audit: "group.delete") { .group($0.group) }
+        rules[Groups.DescribeGroup.descriptor] = GRPCRule(Groups.DescribeGroup.Input.self) {
+            try $1.requireAnyAction(on: .group($0.group))
+        }
+        rules[Groups.DeleteGroup.descriptor] = .needs(.manage, Groups.DeleteGroup.Input.self, audit: "group.delete") {
+            .group($0.group)
+        }
         rules[Groups.ResetOffsets.descriptor] = GRPCRule(
             Groups.ResetOffsets.Input.self, audit: "group.reset", subject: { .group($0.group) },
             check: { try move(.manage, $0.group, $0.offsets, $1) })

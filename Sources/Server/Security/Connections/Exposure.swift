@@ -26,12 +26,10 @@ struct Exposure: Hashable, Sendable {
 
 extension ServerConfiguration {
     /// Whether every connection needs TLS and credentials.
-    var isSecured: Bool { tls?.mode == .require && authWord == "require" }
-
-    private var authWord: String { "off" }
+    var isSecured: Bool { tls?.mode == .require && access.mode == .require }
 
     var exposure: Exposure {
-        Exposure(tls: tls?.mode, auth: authWord, isInsecureListen: allowsInsecureListen && !isSecured)
+        Exposure(tls: tls?.mode, auth: access.mode.rawValue, isInsecureListen: allowsInsecureListen && !isSecured)
     }
 
     /// Fails when a listener would be open to the network without security. May wait for the resolver.
