@@ -49,12 +49,3 @@ struct ListenerOptions: ParsableArguments {
         ]
     }
 }
-
-extension ConnectionLimits {
-    /// - Parameter text: the checked value of a setting.
-    init(_ text: (Setting) throws -> String?) rethrows {
-        self.init()
-        if let count = try text(.limitConnections).flatMap({ Int($0) }) { connectionsMax = count }
-        if let count = try text(.limitClientConnections).flatMap({ Int($0) }) { clientConnectionsMax = count }
-    }
-}

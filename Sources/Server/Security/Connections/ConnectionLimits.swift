@@ -7,9 +7,9 @@ import NIOCore
 struct ConnectionLimits: Hashable, Sendable {
     /// How long a connection may be a stranger.
     static let strangerTimeMax = TimeAmount.seconds(10)
-    /// After so many bytes of a stranger, with its handshake, the node stops reading. It holds the first whole TLS record.
+    /// After so many bytes of a stranger, with its handshake, the node stops reading. A whole TLS record fits.
     static let strangerBytesMax = 32 * 1024
-    /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may stand at its end.
+    /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may come last.
     static let longHeadsMax = 32
     /// While answers wait for a client, it must read ``readerBytesMin`` in each such period.
     static let readerPeriod = TimeAmount.seconds(30)
@@ -32,6 +32,15 @@ struct ConnectionLimits: Hashable, Sendable {
         limits.silentStrangersMax = min(silentStrangersMax, share)
         limits.speakingStrangersMax = min(speakingStrangersMax, share)
         return limits
+    }
+}
+
+extension ConnectionLimits {
+    /// - Parameter text: the checked value of a setting.
+    init(_ text: (Setting) throws -> String?) rethrows {
+        self.init()
+        if let count = try text(.limitConnections).flatMap({ Int($0) }) { connectionsMax = count }
+        if let count = try text(.limitClientConnections).flatMap({ Int($0) }) { clientConnectionsMax = count }
     }
 }
 

@@ -1,6 +1,6 @@
 // Stands between TLS and a front end, and keeps the two apart until the handshake is done and the connection is within
-// the limits. No byte may pass it in either direction before that: HTTP/2 writes its settings as soon as a connection is
-// active. Afterwards a front end sees the same events as on a plain connection.
+// the limits. No byte may pass it in either direction before that: HTTP/2 writes its settings as soon as a connection
+// is active. Afterwards a front end sees the same events as on a plain connection.
 import Glibc
 import NIOCore
 import NIOSSL
@@ -22,7 +22,7 @@ final class HandshakeBarrier: ChannelDuplexHandler {
     private let gate: ConnectionGate
     private var stage: Stage
     private var context: ChannelHandlerContext?
-    /// What the front end says by itself, such as a greeting and a ping. It has read nothing, so a client can't add more.
+    /// What the front end says by itself, such as a greeting and a ping. A client can't make it say more yet.
     private var held: [(data: NIOAny, promise: EventLoopPromise<Void>?)] = []
 
     init(_ connection: AcceptedConnection, gate: ConnectionGate, isRefused: Bool) {
