@@ -14,7 +14,7 @@ struct Server: AsyncParsableCommand {
         subcommands: [
             ServeCommand.self, ProduceCommand.self, ConsumeCommand.self, TopicsCommand.self, GroupsCommand.self,
             ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self,
-            RecoverCommand.self, DoctorCommand.self,
+            RecoverCommand.self, DoctorCommand.self, UsersCommand.self,
         ],
         defaultSubcommand: ServeCommand.self)
 
@@ -70,6 +70,7 @@ struct Server: AsyncParsableCommand {
         "exit-at-end", "format",
         "role", "group", "list", "create", "partitions", "describe", "salvage", "to", "limit", "accept-loss",
         "registry", "replication-factor", "set", "dry-run", "before", "accept-data-loss",
+        "bootstrap-file", "new-password-file", "no-roles", "seconds",
     ])
 
     /// Those of them that take no value. A test compares this with what the commands declare.
@@ -77,6 +78,6 @@ struct Server: AsyncParsableCommand {
         "tls",
         "insecure-listen",
         "help", "version", "from-beginning", "list", "describe", "join", "registry", "dry-run", "quiet", "follow",
-        "exit-at-end", "accept-data-loss",
+        "exit-at-end", "accept-data-loss", "no-roles",
     ]
 }

@@ -25,7 +25,7 @@ struct NodeStack {
             timing: configuration.timing, featureLevel: configuration.featureLevel, run: starts.run,
             knownRuns: starts.peers, formed: folder.identity.cluster, certificates: certificates)
         let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem)
-        let gate = ServiceGate(directory: directory)
+        let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, connections: connections, logger: logger)
         let fatal = FatalSignal(logger: logger)
@@ -57,23 +57,7 @@ struct NodeStack {
         ]
         if let audit = authenticator.audit { services.insert(audit, at: 0) }
         services += listeners
-        if let http = configuration.http {
-            let console = Console(configuration, gate: gate, requests: metrics.requests)
-            services.append(
-                HTTPServer(
-                    address: http, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
-                    group: group, diagnostics: runtime.inbox.diagnostics, logger: logger,
-                    routes: [console.addRoutes],
-                    authenticator: authenticator, requests: metrics.requests, addresses: configuration.toldAddresses,
-                    connections: connections, exposure: configuration.exposure,
-                    metrics: {
-                        metrics.exposition(
-                            gate: gate, host: runtime.inbox.counters, diagnostics: runtime.inbox.diagnostics)
-                            + authenticator.exposition()
-                    },
-                    onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) }))
-            services.append(console)
-        }
+        services += Self.http(configuration, gate, runtime.inbox, metrics, authenticator, logger)
         if let resp = configuration.resp {
             services.append(
                 RESPListener(
@@ -86,6 +70,33 @@ struct NodeStack {
         services.append(RefusalReport(requests: metrics.requests, logger: logger))
         services.append(HandoverService(gate: gate, runtime: runtime, logger: logger))
         self.services = services
+    }
+
+    /// The HTTP listener and the services behind its routes; nothing if the node has no such listener.
+    private static func http(
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ inbox: HostInbox, _ metrics: NodeMetrics,
+        _ authenticator: Authenticator, _ logger: Logger
+    ) -> [any Service] {
+        guard let address = configuration.http else { return [] }
+        let console = Console(configuration, gate: gate, requests: metrics.requests)
+        let token =
+            authenticator.mode == .off
+            ? nil : BootstrapToken(data: configuration.data, authenticator: authenticator, logger: logger)
+        let users = UserRoutes(service: gate, authenticator: authenticator, bootstrapToken: token)
+        let server = HTTPServer(
+            address: address, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
+            group: MultiThreadedEventLoopGroup.singleton, diagnostics: inbox.diagnostics, logger: logger,
+            authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
+            addresses: configuration.toldAddresses, connections: authenticator.connections,
+            exposure: configuration.exposure,
+            metrics: {
+                metrics.exposition(gate: gate, host: inbox.counters, diagnostics: inbox.diagnostics)
+                    + authenticator.exposition()
+            },
+            onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) })
+        var services: [any Service] = [server, console]
+        if let token { services.append(token) }
+        return services
     }
 
     /// The listener of clients' and peers' calls.

@@ -54,21 +54,6 @@ public struct Grants: Hashable, Sendable {
         holds(action, .key) { $0.isPrefix && prefix.starts(with: $0.pattern) }
     }
 
-    /// Whether one permission covers every key from `start` up to, but not including, `end`.
-    /// - Parameter end: nil or empty for a range without an end.
-    public func allows(_ action: Action, keysFrom start: [UInt8], to end: [UInt8]?) -> Bool {
-        holds(action, .key) { permission in
-            guard permission.isPrefix else { return start == permission.pattern && end == start + [0] }
-            guard start.starts(with: permission.pattern) else { return false }
-            // The first key behind all keys with the prefix. There is none behind a prefix of 0xff bytes.
-            guard let last = permission.pattern.lastIndex(where: { $0 != .max }) else { return true }
-            var bound = permission.pattern[...last]
-            bound[last] += 1
-            guard let end, !end.isEmpty else { return false }
-            return !bound.lexicographicallyPrecedes(end)
-        }
-    }
-
     @inlinable
     func holds(_ action: Action, _ kind: Permission.Kind, where matches: (Permission) -> Bool) -> Bool {
         if isAdministrator { return true }

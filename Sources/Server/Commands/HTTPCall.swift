@@ -46,7 +46,9 @@ struct HTTPCall {
         guard (200..<300).contains(status.code) else {
             let problem = try? JSONDecoder().decode(ChangeAnswer.self, from: content)
             let text = problem?.error ?? "\(address) answered with status \(status.code)"
-            throw CommandError.failed(status == .unauthorized ? "\(text); \(SecurityOptions.credentialsAdvice)" : text)
+            // The bootstrap takes no credentials.
+            let lacksCredentials = status == .unauthorized && path != "/bootstrap"
+            throw CommandError.failed(lacksCredentials ? "\(text); \(SecurityOptions.credentialsAdvice)" : text)
         }
         do {
             return try JSONDecoder().decode(Answer.self, from: content)

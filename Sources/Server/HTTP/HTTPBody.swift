@@ -93,6 +93,18 @@ struct HTTPBody {
         try text(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// A list of words; nil when there is none.
+    func words(_ name: String) throws(HTTPProblem) -> [String]? {
+        guard let value = value(name) else { return nil }
+        guard case .array(let items) = value else { throw wrong(name, value, expected: "an array of strings") }
+        var words: [String] = []
+        for item in items {
+            guard case .string(let bytes) = item else { throw wrong(name, item, expected: "made of strings") }
+            words.append(String(decoding: bytes, as: UTF8.self))
+        }
+        return words
+    }
+
     func required(_ name: String) throws(HTTPProblem) -> String {
         guard let word = try word(name) else { throw missing(name) }
         return word

@@ -11,8 +11,11 @@ import Synchronization
 final class ServiceGate: Sendable {
     private let services = Mutex<NodeRuntime.Services?>(nil)
     let directory: PeerDirectory
+    /// Whether the node checks credentials. It is then not ready before it knows the users.
+    private let needsUsers: Bool
 
-    init(directory: PeerDirectory) {
+    init(directory: PeerDirectory, needsUsers: Bool = false) {
+        self.needsUsers = needsUsers
         self.directory = directory
     }
 
@@ -219,7 +222,14 @@ extension ServiceGate: ClusterApplicants {
 
 extension ServiceGate: NodeStatusService {
     func status() -> NodeStatus {
-        if let current { return current.status.status() }
+        if let current {
+            var status = current.status.status()
+            if needsUsers, status.isHealthy, current.access.accessTable() == nil {
+                status.isHealthy = false
+                status.problem = "the node does not know the users yet; it waits for the controller's majority"
+            }
+            return status
+        }
         let isFormed = directory.cluster != nil
         return NodeStatus(
             nodeID: directory.member.name, clusterID: directory.cluster?.id ?? "",

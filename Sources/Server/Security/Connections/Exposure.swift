@@ -50,7 +50,7 @@ extension ServerConfiguration {
 
 extension ListenAddress {
     /// Whether the address that a listener would bind is one of loopback. May wait for the resolver.
-    fileprivate var isLoopback: Bool {
+    var isLoopback: Bool {
         guard let ip = try? SocketAddress.makeAddressResolvingHost(host, port: port).ipAddress else { return false }
         return ip == "::1" || ip.starts(with: "127.") || ip.starts(with: "::ffff:127.")
     }

@@ -1,0 +1,236 @@
+// `Server users`: who may call the cluster, and what they may do. Talks to any node over HTTP and prints a table or one
+// line. It never takes a secret as an argument, and prints none but a new token.
+import AccessControl
+import ArgumentParser
+import Base
+import Foundation
+import StrataClient
+
+struct UsersCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "users", abstract: "Shows or changes users, their tokens, and roles.",
+        subcommands: [
+            Bootstrap.self, List.self, Add.self, Change.self, Remove.self, Token.self, Revoke.self, Roles.self,
+            SetRole.self, RemoveRole.self,
+        ],
+        defaultSubcommand: List.self)
+
+    /// The body of a request. Fields that are nil are left out.
+    private struct Body: Encodable {
+        var token, name, password: String?
+        var roles, permissions: [String]?
+        var seconds: UInt64?
+    }
+
+    private static var passwordHelp: ArgumentHelp { "A file whose first line is the new password, or /dev/stdin." }
+
+    private static func secret(in file: String) throws -> String {
+        do throws(ClientError) {
+            return try SecurityOptions.secret(in: file)
+        } catch {
+            throw CommandError.usage(error.description)
+        }
+    }
+
+    /// Names become parts of a path, where a `/` would lead to another route.
+    private static func checked(_ name: String) throws -> String {
+        guard !AccessLimits.isName(name) else { return name }
+        throw CommandError.usage(
+            "a name or an id has 1 to \(AccessLimits.nameBytesMax) letters, digits, '.', '_', '-' or '@', and begins "
+                + "with a letter or a digit")
+    }
+
+    private static func expiry(of token: TokenDocument) -> String {
+        token.expires.map { Date(timeIntervalSince1970: Double($0)).ISO8601Format() } ?? "never"
+    }
+
+    struct Bootstrap: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Makes the first administrator with a node's one-time token.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The administrator's name.")
+        var name: String
+        @Option(help: "The token of the node at --endpoint: its <data>/bootstrap-token, or its --auth-bootstrap-file.")
+        var bootstrapFile: String
+        @Option(help: passwordHelp)
+        var newPasswordFile: String
+
+        func run() async throws {
+            let body = try Body(token: secret(in: bootstrapFile), name: name, password: secret(in: newPasswordFile))
+            try options.checkSendingSecret()
+            _ = try await options.change("POST", "/bootstrap", body)
+            StandardOutput.write("\(name) is the first administrator; the token is used up")
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Prints the users with their roles and tokens.")
+        @OptionGroup var options: ClusterCommand.Options
+
+        func run() async throws {
+            let document: UsersDocument = try await options.get("/users")
+            guard !document.users.isEmpty else {
+                StandardOutput.write("there are no users; make the first with `Server users bootstrap`")
+                return
+            }
+            var table = TextTable(["USER", "PASSWORD", "ROLES", "TOKENS", "EXPIRES"])
+            for user in document.users {
+                // One role and one token a line: a long cell would be cut, and could hide a role.
+                let columns: [[String]] = [
+                    [user.name], [user.hasPassword ? "yes" : "no"], user.roles, user.tokens.map(\.id),
+                    user.tokens.map { expiry(of: $0) },
+                ]
+                for line in 0..<max(1, user.roles.count, user.tokens.count) {
+                    table.add(columns.map { $0.dropFirst(line).first ?? (line == 0 ? "-" : "") })
+                }
+            }
+            StandardOutput.write(table)
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Adds a user. Without a password, the user signs in with a token or a certificate.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The user's name.")
+        var name: String
+        @Option(help: "A role of the user; may be repeated.")
+        var role: [String] = []
+        @Option(help: passwordHelp)
+        var newPasswordFile: String?
+
+        func run() async throws {
+            let body = Body(name: name, password: try newPasswordFile.map { try secret(in: $0) }, roles: role)
+            if body.password != nil { try options.checkSendingSecret() }
+            _ = try await options.change("POST", "/users", body)
+            StandardOutput.write("added user \(name)" + (role.isEmpty ? ", who has no role and may do nothing" : ""))
+        }
+    }
+
+    struct Change: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Replaces a user's password, roles, or both.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The user's name.")
+        var name: String
+        @Option(help: "A role of the user; may be repeated. The user loses the roles that are not named.")
+        var role: [String] = []
+        @Flag(help: "Take all roles from the user.")
+        var noRoles = false
+        @Option(help: passwordHelp)
+        var newPasswordFile: String?
+
+        func run() async throws {
+            guard !noRoles || role.isEmpty else { throw CommandError.usage("give --role or --no-roles, not both") }
+            let roles = noRoles || !role.isEmpty ? role : nil
+            guard roles != nil || newPasswordFile != nil else {
+                throw CommandError.usage("say what changes: give --role, --no-roles or --new-password-file")
+            }
+            let body = Body(password: try newPasswordFile.map { try secret(in: $0) }, roles: roles)
+            if body.password != nil { try options.checkSendingSecret() }
+            _ = try await options.change("PATCH", "/users/" + checked(name), body)
+            StandardOutput.write("changed user \(name)")
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Removes a user, whose password, tokens and certificates stop working.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The user's name.")
+        var name: String
+
+        func run() async throws {
+            _ = try await options.change("DELETE", "/users/" + checked(name))
+            StandardOutput.write("removed user \(name)")
+        }
+    }
+
+    struct Token: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Makes a token for a user and prints it. Nobody can show it again.",
+            discussion: "Standard output gets the token alone, as --token-file reads it.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The user's name.")
+        var name: String
+        @Option(help: "How long the token lasts. (default: until it is revoked)")
+        var seconds: UInt64?
+
+        func run() async throws {
+            try options.checkSendingSecret()
+            let made: TokenDocument = try await HTTPCall(endpoint: options.endpoint, security: options.security).send(
+                "POST", "/users/\(checked(name))/tokens", body: JSONEncoder().encode(Body(seconds: seconds)))
+            StandardOutput.write(made.token ?? "")
+            StandardError.write("made token \(made.id) for \(name); expires: \(expiry(of: made))\n")
+        }
+    }
+
+    struct Revoke: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Revokes a token.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The user's name.")
+        var name: String
+        @Argument(help: "The token's id, as `Server users list` shows it.")
+        var id: String
+
+        func run() async throws {
+            _ = try await options.change("DELETE", "/users/\(checked(name))/tokens/\(checked(id))")
+            StandardOutput.write("revoked token \(id) of \(name)")
+        }
+    }
+
+    struct Roles: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Prints the roles with their permissions.")
+        @OptionGroup var options: ClusterCommand.Options
+
+        func run() async throws {
+            let document: RolesDocument = try await options.get("/roles")
+            var table = TextTable(["ROLE", "BUILT-IN", "PERMISSIONS"])
+            for role in document.roles {
+                let permissions = role.name == Role.admin.name ? ["everything"] : role.permissions
+                table.add([role.name, role.isBuiltIn ? "yes" : "no", permissions.first ?? "-"])
+                for permission in permissions.dropFirst() { table.add(["", "", permission]) }
+            }
+            StandardOutput.write(table)
+        }
+    }
+
+    struct SetRole: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Adds a role, or replaces its permissions.",
+            discussion: """
+                A permission is ACTION:KIND[:PATTERN]. The actions are read, write and manage; none implies another. \
+                The kinds topic, group and key take a name, or a prefix with * behind it; %XX stands for any byte. \
+                The kinds cluster and users take no pattern. A user with manage:users can take any role.
+                """)
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The role's name.")
+        var name: String
+        @Argument(help: "Such as read:topic:orders, 'write:key:app/*' or manage:cluster.")
+        var permissions: [String]
+
+        func run() async throws {
+            _ = try await options.change("PUT", "/roles/" + checked(name), Body(permissions: permissions))
+            StandardOutput.write("role \(name) allows \(permissions.joined(separator: ", "))")
+        }
+    }
+
+    struct RemoveRole: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Removes a role that no user has.")
+        @OptionGroup var options: ClusterCommand.Options
+        @Argument(help: "The role's name.")
+        var name: String
+
+        func run() async throws {
+            _ = try await options.change("DELETE", "/roles/" + checked(name))
+            StandardOutput.write("removed role \(name)")
+        }
+    }
+}
+
+extension ClusterCommand.Options {
+    /// A secret in a body follows the rule for credentials: it travels without TLS on loopback only.
+    fileprivate func checkSendingSecret() throws {
+        guard try security.clientOptions().tls == nil, try !ListenAddress(parsing: endpoint).isLoopback else { return }
+        throw CommandError.usage("a password or a token would cross the network in plain text; give --ca-file or --tls")
+    }
+}
