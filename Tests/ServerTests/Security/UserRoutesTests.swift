@@ -103,14 +103,14 @@ import Testing
         let bearer = "Bearer \(made.token ?? "")"
         let caller = try await ask("GET /whoami", as: bearer, 200)
         #expect(caller == #"{"permissions":["read:key:app/*"],"roles":["app"],"user":"b@c"}"#)
-        let list = try await ask("GET /users", 200)
+        let list = try await ask("GET /users", "", 200)
         let expected = """
             {"users":[{"hasPassword":true,"name":"ada","roles":["admin"],"tokens":[]},\
             {"hasPassword":false,"name":"b@c","roles":["app"],"tokens":[{"expires":105,"id":"\(made.id)"}]}]}
             """
         #expect(list == expected)
         try await ask("POST /users/ada/tokens", as: bearer, 403)
-        try await ask("DELETE /users/b@c/tokens/\(made.id)", 200)
+        try await ask("DELETE /users/b@c/tokens/\(made.id)", "", 200)
         try await ask("GET /whoami", as: bearer, 401)
     }
 }
