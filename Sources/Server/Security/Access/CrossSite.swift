@@ -1,6 +1,6 @@
-// Keeps the pages of other sites from using a visitor's browser against a node. The browser reaches loopback and private
-// networks, and presents its client certificate by itself. This holds with and without security. A program that sends
-// none of a browser's fields must not be affected, except by the rule for `Host`.
+// Keeps the pages of other sites from using a visitor's browser against a node. The browser reaches loopback and
+// private networks, and presents its client certificate by itself. This holds with and without security. A program
+// that sends none of a browser's fields must not be affected, except by the rule for `Host`.
 import HTTPTypes
 
 /// Recognises requests that another site has caused.

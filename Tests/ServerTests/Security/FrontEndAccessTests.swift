@@ -1,0 +1,80 @@
+// Permissions as clients of RESP and gRPC meet them, over loopback.
+import AccessControl
+import Foundation
+import GRPCCore
+import NIOPosix
+import StrataProtocol
+import SwiftProtobuf
+import Testing
+
+@testable import Server
+
+@Suite struct FrontEndAccessTests {
+    @Test func everyMethodHasARule() throws {
+        let rules = GRPCRules()
+        for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: ProtocolDescriptors.fileSet).file {
+            for service in file.service where service.name != "Peer" {
+                for method in service.method {
+                    let name = MethodDescriptor(
+                        fullyQualifiedService: "\(file.package).\(service.name)", method: method.name)
+                    let shape: GRPCRule.Shape =
+                        method.clientStreaming ? .upload : method.serverStreaming ? .download : .unary
+                    #expect(rules[name]?.shape == shape, "\(name)")
+                }
+            }
+        }
+    }
+
+    @Test func pipelinedCommandsAreJudgedInOrder() async throws {
+        let (users, store) = (try await FakeUsers(), FakeStore())
+        let server = try await RESPServer.start(
+            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, service: store,
+            status: FakeNode(), authenticator: users.authenticator())
+        let steps = [
+            ("HELLO 3", "-NOAUTH"), ("AUTH ada guess", "-WRONGPASS"), ("SET a/0 x", "-NOAUTH"),
+            ("AUTH ada secret", "+OK"), ("SET a/1 x", "+OK"), ("DEL a/1 b", "-NOPERM"), ("INFO", "-NOPERM"),
+            ("SESSION CLOSE \(1 << 50)", "-ERR"), ("AUTH root secret", "+OK"), ("SET b x", "+OK"),
+            ("AUTH \(users.token.text)", "+OK"), ("GET b", "-NOPERM"),
+        ]
+        let client = try LoopbackClient(port: server.port)
+        try await client.send(steps.map { $0.0 + "\r\n" }.joined())
+        client.closeSending()
+        let words = try await client.receiveAll().split(separator: "\r\n").map { String($0.prefix { $0 != " " }) }
+        await server.close()
+        #expect(words == steps.map(\.1))
+        #expect(store.value("a/0") == nil && store.value("a/1") != nil)
+    }
+
+    @Test func callsListsAndStreamsAreChecked() async throws {
+        let users = try await FakeUsers()
+        let root: Metadata = ["authorization": "Basic cm9vdDpzZWNyZXQ="]
+        let ada: Metadata = ["authorization": "Basic YWRhOnNlY3JldA=="]
+        try await withGRPCServices(FakeBroker(), authenticator: users.authenticator()) { port in
+            try await withLoopbackClient(port: port) { client in
+                let broker = Strata_V1_LogBroker.Client(wrapping: client)
+                let topics = ["orders", "wages"]
+                for topic in topics { _ = try await broker.createTopic(.with { $0.name = topic }, metadata: root) }
+                let stranger = await #expect(throws: RPCError.self) { try await broker.listTopics(.init()) }
+                #expect(stranger?.code == .unauthenticated)
+                #expect(try await broker.listTopics(.init(), metadata: ada).topics.map(\.name) == ["orders"])
+                try await broker.produceStream(metadata: ada) { writer in
+                    for topic in topics {
+                        var request = Strata_V1_ProduceRequest()
+                        request.topic = topic
+                        request.records = [.with { $0.value = Data([1]) }]
+                        try await writer.write(request)
+                    }
+                } onResponse: { response in
+                    var stored: UInt32 = 0
+                    var end: RPCError.Code?
+                    do {
+                        for try await answer in response.messages { stored += answer.recordCount }
+                    } catch {
+                        end = (error as? RPCError)?.code
+                    }
+                    #expect(stored == 1 && end == .permissionDenied)
+                }
+            }
+        }
+    }
+}
