@@ -106,13 +106,6 @@ struct ServerConfiguration: Sendable {
         resp =
             try text(.resp).map { try ListenAddress(parsing: $0) }
             ?? (alone ? ListenAddress(host: ListenAddress.loopback, port: 6379) : nil)
-        // Of the words that the table allows.
-        if let word = try text(.transport) { switches.transport = .init(rawValue: word) ?? switches.transport }
-        if let word = try text(.engine) { switches.engine = .init(rawValue: word) ?? switches.engine }
-        if let word = try text(.compression) { compression = .init(name: word) ?? compression }
-        if let word = try text(.io) { switches.io = .init(rawValue: word) ?? switches.io }
-        if let word = try text(.allocator) { switches.allocator = .init(rawValue: word) ?? switches.allocator }
-        if let word = try text(.leases) { switches.leases = .init(rawValue: word) ?? switches.leases }
         if let number = try text(.stallLimit).flatMap({ UInt64($0) }) { storageStallLimit.value = number * 1_000_000 }
         if let number = try text(.heartbeatInterval).flatMap({ Int($0) }) { timing.heartbeatMilliseconds = number }
         if let number = try text(.electionTimeout).flatMap({ Int($0) }) { timing.electionMilliseconds = number }
@@ -130,6 +123,17 @@ struct ServerConfiguration: Sendable {
         access = try AccessSettings(text, tls: tls?.mode, data: data)
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
+        try readSwitches(text)
+    }
+
+    private mutating func readSwitches(_ text: (Setting) throws -> String?) rethrows {
+        // Of the words that the table allows.
+        if let word = try text(.transport) { switches.transport = .init(rawValue: word) ?? switches.transport }
+        if let word = try text(.engine) { switches.engine = .init(rawValue: word) ?? switches.engine }
+        if let word = try text(.compression) { compression = .init(name: word) ?? compression }
+        if let word = try text(.io) { switches.io = .init(rawValue: word) ?? switches.io }
+        if let word = try text(.allocator) { switches.allocator = .init(rawValue: word) ?? switches.allocator }
+        if let word = try text(.leases) { switches.leases = .init(rawValue: word) ?? switches.leases }
     }
 }
 
