@@ -128,7 +128,7 @@ function overviewView() {
   return [
     box('dl.tiles',
       tile('Members up', share(members(), member => member.state === 'up'), `as ${live.node} sees them`),
-      tile('Raft groups led', share(raftGroups(), group => group.leader), `of those on ${live.node}`),
+      tile('Raft groups', share(raftGroups(), group => group.leader), 'have a leader'),
       tile('Requests a second', total('rate'), `${total('failed')} not served`),
       tile('Free disk', size(live.freeBytes), `of ${size(live.diskBytes)}`)),
     card('Cluster map', 'A square is a replica of a Raft group. A filled square is the leader.',
@@ -181,15 +181,15 @@ function groupsView() {
 function keysView() {
   const list = state.lists.keys;
   return [
+    $('#search').watch.checked && table('Watched changes', 'This page of keys is compared once a second.',
+      ['Time', 'Change', 'Key', 'Value'], state.keyChanges.map(([time, change, entry]) =>
+        [time, badge(change), bytesOf(entry, 'key'), bytesOf(entry, 'value')]), 'No key has changed yet.'),
     table('Keys', list?.isOrdered === false ? 'The hash log keeps no order: enter a whole key.'
       : 'As this node has applied them; the leader may be ahead.', ['Key', 'Value', '#Size'],
       state.problems.keys && !list ? [] : list?.keys.map(entry =>
         [bytesOf(entry, 'key'), [bytesOf(entry, 'value'), entry.isCut && '…'], size(entry.bytes)]), 'No keys to show.'),
     box('div.tools', state.pages.length > 0 && button('Previous page', 'page'),
-      list?.next && button('Next page', 'page', list.next)),
-    $('#search').watch.checked && table('Watched changes', 'This page of keys is compared once a second.',
-      ['Time', 'Change', 'Key', 'Value'], state.keyChanges.map(([time, change, entry]) =>
-        [time, badge(change), bytesOf(entry, 'key'), bytesOf(entry, 'value')]), 'No key has changed yet.')];
+      list?.next && button('Next page', 'page', list.next))];
 }
 
 const nodeView = () => [
@@ -370,7 +370,11 @@ async function signIn(authorization) {
   const session = state = {...emptyState(), authorization};
   const [caller, error] = await read('/whoami').then(found => [found], failure => [null, failure]);
   if (session !== state) return;
-  if (error) return signOut(error.status === 401 && !authorization ? '' : reason(error));
+  if (error) {
+    signOut(error.status === 401 && !authorization ? '' : reason(error));
+    if (!authorization && error.status !== 401) $('#sign-in .error').append('. Reload the page to try again.');
+    return;
+  }
   state.caller = caller;
   const readable = caller.permissions.find(permission => permission.startsWith('read:key:')) ?? '';
   // A permission writes unusual bytes as percent escapes.
