@@ -17,9 +17,10 @@ extension Authenticator {
         if settings.mode == .optional {
             logger.warning("a caller without credentials may do everything; go on to --auth-mode require")
         }
+        let audit = try settings.auditFile.map { try AuditLog(path: $0, logger: logger) }
+        connections.reportRefusals(to: audit)
         return Authenticator(
-            settings, connections: connections,
-            audit: try settings.auditFile.map { try AuditLog(path: $0, logger: logger) },
+            settings, connections: connections, audit: audit,
             table: { gate.accessTable() },
             isMember: { gate.directory.cluster?.membership.member(named: $0) != nil })
     }

@@ -35,6 +35,7 @@ final class ConnectionGate: Sendable {
     private let index = Mutex(Index())
     private let table: Mutex<ConnectionTable>
     private let drops = Mutex<[ConnectionDrop: Int]>([:])
+    private let audit = Mutex<AuditLog?>(nil)
 
     init(certificates: NodeCertificates? = nil, isSecured: Bool = false, limits: ConnectionLimits = ConnectionLimits())
     {
@@ -79,6 +80,9 @@ final class ConnectionGate: Sendable {
         }
         return connection
     }
+
+    /// From now on, certificates that a handshake refuses are recorded in this log.
+    func reportRefusals(to log: AuditLog?) { audit.withLock { $0 = log } }
 
     /// Nil when the connection is closed.
     func connection(of channel: any Channel) -> AcceptedConnection? {
@@ -136,6 +140,13 @@ extension ConnectionGate {
     func allowLongHead(_ connection: AcceptedConnection) -> Bool { table.withLock { $0.allowLongHead(connection) } }
 
     func trust(_ connection: AcceptedConnection) { table.withLock { $0.trust(connection) } }
+
+    func recordRefusedCertificate(of connection: AcceptedConnection) {
+        let event = AuditEvent(
+            RequestOrigin(connection, on: connection.listener), user: nil, action: "authenticate", resource: "",
+            AccessRefusal.Reason.unauthenticated.rawValue, detail: "the certificate is expired or not trusted")
+        audit.withLock { $0 }?.record(refusal: event, from: connection.host)
+    }
 
     func count(_ reason: ConnectionDrop) { drops.withLock { $0[reason, default: 0] += 1 } }
 }

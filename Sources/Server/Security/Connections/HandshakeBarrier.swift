@@ -100,7 +100,10 @@ final class HandshakeBarrier: ChannelDuplexHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard stage == .open else {
             // The TLS handler and the socket close the connection after their errors.
-            if shut(), error is NIOSSLError { gate.count(.handshake) }
+            guard shut(), error is NIOSSLError else { return }
+            gate.count(.handshake)
+            // The library gives BoringSSL's reason only as text.
+            if "\(error)".contains("CERTIFICATE_VERIFY_FAILED") { gate.recordRefusedCertificate(of: connection) }
             return
         }
         // Many clients end without close_notify, and may still wait for answers. Each of our protocols marks the end of
@@ -115,6 +118,7 @@ final class HandshakeBarrier: ChannelDuplexHandler {
         if let certificate, certificate.notValidAfter < time(nil) {
             shut()
             gate.count(.handshake)
+            gate.recordRefusedCertificate(of: connection)
             return context.close(promise: nil)
         }
         connection.completeHandshake(certificate: certificate.flatMap { CertificateIdentity($0) })
