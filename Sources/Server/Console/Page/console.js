@@ -152,7 +152,8 @@ const membersView = () => [
       ...state.live.removed.map(name => [name, badge('removed', 'warning')])], 'The cluster has not formed yet.'),
   table('Raft groups', `With a replica on ${state.live.node}`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
     raftGroups().map(group => [group.group, leaderOf(group), count(group.term),
-      [group.voters.join(', '), ' ', group.isJoint && badge('changing')], group.learners.join(', ') || '–']), 'None.'),
+      [group.voters.join(', '), ' ', group.isJoint && badge('changing')],
+      group.learners.join(', ') || '–']), 'None.'),
   table('Changes', 'Seen since this page opened', ['Time', 'Change'], state.changes, 'Nothing has changed.')];
 
 function topicsView() {
@@ -187,7 +188,8 @@ function keysView() {
     table('Keys', list?.isOrdered === false ? 'The hash log keeps no order: enter a whole key.'
       : 'As this node has applied them; the leader may be ahead.', ['Key', 'Value', '#Size'],
       state.problems.keys && !list ? [] : list?.keys.map(entry =>
-        [bytesOf(entry, 'key'), [bytesOf(entry, 'value'), entry.isCut && '…'], size(entry.bytes)]), 'No keys to show.'),
+        [bytesOf(entry, 'key'), [bytesOf(entry, 'value'), entry.isCut && '…'], size(entry.bytes)]),
+      'No keys to show.'),
     box('div.tools', state.pages.length > 0 && button('Previous page', 'page'),
       list?.next && button('Next page', 'page', list.next))];
 }
