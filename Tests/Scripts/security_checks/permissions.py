@@ -1,0 +1,168 @@
+"""One table of who may do what, which is run for every user over every front end that has the operation.
+
+Where an allowed request would disturb later cases, it names something that does not exist, and the service rejects it.
+"""
+from secured_cluster import PASSWORD, dev_certs
+
+from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, Caller, Command, Curl, Redis, add_topic, reads,
+                      writes)
+
+USERS = {
+    "reader": ["read:key:app/*", "read:key:exact", "read:topic:orders", "read:group:billing"],
+    "writer": ["write:key:app/*", "write:key:exact", "write:topic:orders"],
+    "owner": ["manage:topic:orders*", "manage:group:billing"],
+    "watcher": ["read:cluster"],
+    "operator": ["manage:cluster"],
+    "registrar": ["manage:users"],
+    "nobody": [],
+}
+
+
+def other_writes(key):
+    return [Curl("GET", f"/put?key={key}&val=1"), Curl("DELETE", f"/delete?key={key}"), Redis("DELETE", key),
+            Redis("DEL", "app/other", key), Redis("SESSION", "1", "SEQ", "1", "SET", key, "1"),
+            RPC("KeyValue.Delete", key=key.encode())]
+
+
+def increments(key):
+    return [Curl("POST", "/increment", {"key": key}), Redis("INCR", key), RPC("KeyValue.Increment", key=key.encode())]
+
+
+def consumes(topic):
+    return [RPC("LogBroker.Consume", topic=topic), RPC("LogBroker.ConsumeBatches", topic=topic),
+            Command("consume", "--topic", topic, "--from-beginning", "--exit-at-end")]
+
+
+def produces(topic):
+    batch = {"topic": topic, "records": [{"value": b"1"}]}
+    return [RPC("LogBroker.Produce", **batch), RPC("LogBroker.ProduceStream", **batch),
+            Command("produce", "--topic", topic, "--message", "1")]
+
+
+def manages(topic):
+    return [RPC("LogBroker.CreateTopic", name=topic, partitions=1), Curl("POST", "/console/topics", {"name": topic}),
+            Command("topics", "create", topic), RPC("Admin.AddPartitions", name=topic, count=2),
+            RPC("Admin.ChangeTopic", name=topic, settings={"retention.ms": "9000000"}),
+            RPC("Admin.DeleteRecords", topic=topic), RPC("Admin.DeleteTopic", name=topic)]
+
+
+def joins(group, topic):
+    commit = {"group": group, "member_epoch": -1, "offsets": [{"topic": topic}]}
+    return [RPC("ConsumerGroups.CommitOffsets", **commit), RPC("ConsumerGroups.CommitMany", commits=[commit]),
+            RPC("ConsumerGroups.Heartbeat", group=group, member_id="m", subscribed_topics={"names": [topic]})]
+
+
+def on_group(group, *methods):
+    return [RPC(f"ConsumerGroups.{method}", group=group) for method in methods]
+
+
+TOPIC_LISTS = [RPC("LogBroker.ListTopics"), RPC("LogBroker.FetchMetadata"), Curl("GET", "/console/topics"),
+               Command("topics", "list")]
+GROUP_LISTS = [RPC("ConsumerGroups.ListGroups"), Curl("GET", "/console/groups"), Command("groups", "list")]
+
+# The operation, the users besides the administrator who may do it, and its requests.
+CASES = [
+    ("read below a prefix", "reader", reads("app/a") + [Curl("GET", "/console/keys?prefix=app/")]),
+    ("read a named key", "reader", reads("exact")),
+    ("read a longer key", "", reads("exactly") + [Curl("POST", "/get", {"keyBase64": "ZXhhY3RseQ=="})]),
+    ("read beside a prefix", "", reads("app") + [Curl("GET", "/console/keys?prefix=app")]),
+    ("write below a prefix", "writer", writes("app/a") + other_writes("app/b") + increments("app/c")),
+    ("write a named key", "writer", writes("exact")),
+    ("write beside a prefix", "", writes("App/a") + other_writes("app") + increments("apps")),
+    ("use sessions", "writer", [Curl("POST", "/session"), Redis("SESSION", "OPEN"), RPC("KeyValue.OpenSession"),
+                                RPC("KeyValue.CloseSession", client=1)]),
+    ("consume", "reader", consumes("orders")),
+    ("consume another topic", "", consumes("salaries")),
+    ("produce", "writer", produces("orders") + [RPC("LogBroker.InitProducer")]),
+    ("produce to another topic", "", produces("salaries")),
+    ("manage a topic", "owner", manages("orders2")),
+    ("manage another topic", "", manages("order")),
+    ("ask whether a topic exists", "", [RPC("LogBroker.FetchMetadata", topics=[name]) for name in ("salaries", "no")]),
+    ("manage a group", "owner", on_group("billing", "ResetOffsets", "DeleteGroup")),
+    ("be a member", "reader", joins("billing", "orders") + on_group("billing", "LeaveGroup")),
+    ("be a member with another topic", "", joins("billing", "salaries")),
+    ("describe a group", "reader owner", on_group("billing", "DescribeGroup", "FetchOffsets")),
+    ("use another group", "",
+     on_group("payroll", "DescribeGroup", "FetchOffsets", "LeaveGroup", "ResetOffsets", "DeleteGroup")
+     + joins("payroll", "orders")),
+    ("look at the cluster", "watcher",
+     [Curl("GET", path) for path in ("/status", "/metrics", "/cluster", "/console/reports")]
+     + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status")]),
+    ("change the cluster", "operator",
+     [Curl("POST", "/cluster/members", {"name": "node1", "role": "voter"}), Curl("DELETE", "/cluster/members/no"),
+      Command("cluster", "transfer", "node1"), RPC("Admin.BalanceReplicas", dry_run=True)]
+     + [RPC(f"Admin.{name}", topic="orders", nodes=["node1"]) for name in ("PlacePartition", "CheckPlacement")]),
+    ("manage users", "registrar",
+     [Command("users", "list"), Curl("GET", "/roles"), Curl("PUT", "/roles/new", {"permissions": ["read:key:*"]}),
+      Curl("POST", "/users", {"name": "new"}), Curl("PATCH", "/users/new", {"roles": ["new"]}),
+      Curl("POST", "/users/nobody/tokens", {}), Curl("DELETE", "/users/nobody/tokens/no"),
+      Curl("DELETE", "/users/new"), Curl("DELETE", "/roles/new")]),
+    ("copy everything", "", [RPC("Backup.CopyGroup", group="controller"), Curl("GET", "/hash")]),
+    ("be signed in", " ".join(USERS), [Curl("GET", "/whoami"), Redis("PING"), RPC("Health.Check"),
+                                       RPC("ServerReflection.ServerReflectionInfo", list_services="*")]),
+]
+
+
+def permissions(part):
+    requests = [request for _, _, requests in CASES for request in requests] + TOPIC_LISTS + GROUP_LISTS
+    covered = {request.method for request in requests if isinstance(request, RPC)} | {"Health.Watch"}
+    missing = [method for method in METHODS if method not in covered and not method.startswith("Peer.")]
+    part.check("the table has every gRPC method", not missing, missing)
+    with part.cluster(1) as cluster:
+        node = cluster.nodes[0]
+        callers = {name: Caller(cluster.add_user(name, granted)) for name, granted in USERS.items()}
+        callers["admin"] = Caller(cluster.token)
+        for topic in ("orders", "salaries"):
+            add_topic(node, topic)
+        for key in ("app/a", "app/other", "app", "exact", "exactly"):
+            node.must("POST", "/set", {"key": key, "value": "1"})
+
+        def state():
+            topics = TOPIC_LISTS[0](node, callers["admin"]).messages[0].topics
+            return ([node.must("GET", path).json()[path[1:]] for path in ("/hash", "/users", "/roles")],
+                    {topic.name: [each.high_watermark for each in topic.partitions] for topic in topics})
+
+        before = state()
+        run_table(part, node, callers, allowed=False)
+        part.check("refused requests have changed nothing", state() == before)
+        run_table(part, node, callers, allowed=True)
+        part.step(check_lists, node, callers)
+        part.step(check_ways_to_sign_in, cluster)
+        part.notes.append(f"{len(requests)} requests, {len(callers)} users")
+
+
+def run_table(part, node, callers, allowed):
+    for operation, users, requests in CASES:
+        for name, caller in callers.items():
+            if (name in users.split() + ["admin"]) == allowed:
+                for request in requests:
+                    verdicts = (OK, INVALID) if allowed else (DENIED,)
+                    part.expect(f"{operation}, as {name}, by {request}", request(node, caller), *verdicts)
+
+
+def check_lists(part, node, callers):
+    admin = callers["admin"]
+    for group, topic in (("billing", "orders"), ("billing", "salaries"), ("payroll", "orders")):
+        RPC("ConsumerGroups.LeaveGroup", group=group, member_id="m")(node, admin)
+        commit = joins(group, topic)[0]
+        part.eventually(f"{group} commits {topic}", lambda: commit(node, admin)[:2] == (OK, ""))
+    for requests, shown, hidden in (
+            (TOPIC_LISTS + on_group("billing", "DescribeGroup", "FetchOffsets"), "orders", "salaries"),
+            (GROUP_LISTS, "billing", "payroll"), ([Curl("GET", "/console/keys?prefix=exact")], "exact", "exactly")):
+        for request in requests:
+            part.eventually(f"{request} shows {hidden} to the admin", lambda: hidden in request(node, admin).text)
+            text = request(node, callers["reader"]).text
+            part.check(f"{request} shows {shown} and hides {hidden}", shown in text and hidden not in text, text)
+
+
+def check_ways_to_sign_in(part, cluster):
+    """The large value does not fit into what a node reads from a stranger."""
+    node, token = cluster.nodes[0], cluster.add_user("ada", roles=["writer"], password=PASSWORD)
+    dev_certs(cluster.certificates, "--user", "ada")
+    for way, caller in (("token", Caller(token)), ("password", Caller(user="ada", password=PASSWORD)),
+                        ("certificate", Caller(certificate=cluster.certificates / "ada.pem"))):
+        for request in writes("app/large", "v" * 120_000) + produces("orders") + [Redis("-3", "SET", "app/a", "1")]:
+            part.expect(f"{request} with a {way}", request(node, caller), OK)
+        for request in reads("app/a") + consumes("orders"):
+            part.expect(f"{request} with a {way}", request(node, caller), DENIED)
+    part.expect("HELLO with AUTH", Redis("HELLO", "3", "AUTH", "ada", PASSWORD)(node, STRANGER), OK)
