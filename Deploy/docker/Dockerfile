@@ -30,7 +30,8 @@ RUN apt-get update \
     && useradd --uid 10001 --gid 10001 --home-dir /var/lib/strata --create-home --shell /usr/sbin/nologin strata
 COPY --from=build /image/ /
 
-# In a container every address is inside: the engine's published ports decide who reaches it.
+# In a container every address is inside: the engine's published ports decide who reaches it. Still the node starts only
+# with certificates (STRATA_TLS_CERTIFICATE, STRATA_TLS_KEY, STRATA_TLS_AUTHORITY) or with STRATA_INSECURE_LISTEN=true.
 ENV STRATA_ADDRESS=0.0.0.0:9092 \
     STRATA_HTTP=0.0.0.0:8080 \
     STRATA_RESP=0.0.0.0:6379 \
@@ -44,8 +45,9 @@ EXPOSE 6379 8080 9092 9093
 # A node hands its leaderships over before it ends, within 5 seconds. It runs as process 1 and has no children, so it
 # needs no init process.
 STOPSIGNAL SIGTERM
+# The check sends no secret, so it takes any certificate.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=3 \
-    CMD ["curl", "--fail", "--silent", "--show-error", "--output", "/dev/null", "http://127.0.0.1:8080/healthz"]
+    CMD ["sh", "-c", "curl -fsSk -o /dev/null http${STRATA_TLS_CERTIFICATE:+s}://127.0.0.1:8080/healthz"]
 
 # io_uring: the seccomp profiles of Docker (from 25.0) and containerd forbid its calls. The default, STRATA_IO=posix,
 # needs none; `auto` finds that out and says so in the log. To use it, run with a copy of the engine's profile that

@@ -17,6 +17,7 @@ services:
       dockerfile: Deploy/docker/Dockerfile
     environment:
       STRATA_ID: node1
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node1
       STRATA_PEERS: node2:9092,node3:9092,node4:9092,node5:9092
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080", "127.0.0.1:6379:6379"]
@@ -26,6 +27,7 @@ services:
     <<: *node
     environment:
       STRATA_ID: node2
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node2
       STRATA_PEERS: node1:9092,node3:9092,node4:9092,node5:9092
     volumes: ["node2:/var/lib/strata"]
@@ -34,6 +36,7 @@ services:
     <<: *node
     environment:
       STRATA_ID: node3
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node3
       STRATA_PEERS: node1:9092,node2:9092,node4:9092,node5:9092
     volumes: ["node3:/var/lib/strata"]
@@ -42,6 +45,7 @@ services:
     <<: *node
     environment:
       STRATA_ID: node4
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node4
       STRATA_PEERS: node1:9092,node2:9092,node3:9092,node5:9092
     volumes: ["node4:/var/lib/strata"]
@@ -50,6 +54,7 @@ services:
     <<: *node
     environment:
       STRATA_ID: node5
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node5
       STRATA_PEERS: node1:9092,node2:9092,node3:9092,node4:9092
     volumes: ["node5:/var/lib/strata"]
@@ -59,6 +64,7 @@ services:
     profiles: [more]
     environment:
       STRATA_ID: node6
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node6
       STRATA_PEERS: node1:9092,node2:9092,node3:9092
       STRATA_JOIN: "true"
@@ -69,6 +75,7 @@ services:
     profiles: [more]
     environment:
       STRATA_ID: node7
+      STRATA_INSECURE_LISTEN: "true"
       STRATA_ADVERTISE: node7
       STRATA_PEERS: node1:9092,node2:9092,node3:9092
       STRATA_JOIN: "true"

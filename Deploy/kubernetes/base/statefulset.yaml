@@ -43,6 +43,8 @@ spec:
             - {name: STRATA_HTTP, value: "0.0.0.0:8080"}
             - {name: STRATA_RESP, value: "0.0.0.0:6379"}
             - {name: STRATA_PEER_PORT, value: "9093"}
+            # Without TLS and users: only the network policy keeps strangers out.
+            - {name: STRATA_INSECURE_LISTEN, value: "true"}
           ports:
             - {name: grpc, containerPort: 9092}
             - {name: http, containerPort: 8080}
