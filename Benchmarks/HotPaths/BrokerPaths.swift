@@ -87,7 +87,7 @@ extension LoneNode {
             case nil: break
             }
             turn()
-            // A server has a thread for this. Requests that wait for their coordinator go on here.
+            // Resume requests that wait for their coordinator. A server has a thread for this.
             node.consumerGroups.poll()
         }
         throw .unavailable("the request did not succeed in \(Self.turnsMax) turns")

@@ -1,4 +1,4 @@
-// The segmented log: one frame appended, one read.
+// The segmented log: encoding one frame, and appending 100 frames.
 import FileIO
 import SegmentedLog
 import SimulatedIO

@@ -1,5 +1,5 @@
-// A cluster of one node on a simulated disk, with no threads and no real time: everything that the node hands to others
-// is done at once, in the order in which it came, so that two runs are the same instruction by instruction.
+// A single-node cluster on a simulated disk, without threads or real time. The node's background tasks run in order on
+// the calling thread, so that two runs execute the same instructions.
 import Cluster
 import FileIO
 import Raft
@@ -8,7 +8,7 @@ import SimulatedIO
 import StrataNode
 import Synchronization
 
-/// What the node would do on other threads.
+/// Queues the tasks that a server runs on other threads.
 private final class Chores: BlockingExecutor {
     private let waiting = Mutex<[@Sendable () -> Void]>([])
 
@@ -76,7 +76,7 @@ final class LoneNode: HostEnvironment {
         while !answer.hasCome { turn() }
     }
 
-    /// One turn of the host, and everything that it hands to others.
+    /// Polls the host once and runs all tasks that it submitted.
     func turn() {
         let now = clock.now.add(Self.turnNanoseconds, ordering: .relaxed).newValue
         _ = node.host.poll(now: now)

@@ -1,14 +1,13 @@
-// Runs one hot path a number of times, and nothing else that grows with that number: Tests/Scripts/hot-paths counts the
-// instructions and allocations of two such runs, and their difference is what the path costs. Everything is the same in
-// every run, and no disk is involved.
+// Runs one hot path a given number of times. Tests/Scripts/hot-paths counts the instructions and allocations of a short
+// and a long run; the difference is the path's cost. Runs are deterministic and use no disk.
 import Base
 
-/// What is counted.
+/// An operation whose cost is counted.
 struct HotPath: Sendable {
     var name: String
-    /// Runs of the smaller of the two counts; enough that one allocation in a hundred shows.
+    /// The iterations of the short run; enough to show one allocation per hundred iterations.
     var count: Int
-    /// Sets the path up and returns what is run.
+    /// Sets the path up and returns the closure for one iteration.
     var prepare: @Sendable () throws -> (_ number: Int) throws -> Void
 }
 

@@ -1,4 +1,4 @@
-// Batches of records as clients send them: written, checked when they come in, read.
+// Record batches: encoding by the client, and validation by the broker.
 import Records
 
 private let recordCount = 100

@@ -1,5 +1,4 @@
-// What is done for almost every operation, so that a few instructions more show everywhere: memory from an arena, and a
-// latency that is counted.
+// Arena allocation and latency recording, which almost every operation pays for; and the exposition of metrics.
 import Memory
 import Telemetry
 

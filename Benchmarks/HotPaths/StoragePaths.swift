@@ -1,4 +1,4 @@
-// The LSM store: one put, and a get of each kind.
+// The LSM store: a put, a get of each kind, and one step of a scan.
 import Base
 import SimulatedIO
 import Storage
@@ -6,7 +6,7 @@ import Storage
 private let entryCount = 20_000
 private let value = [UInt8](repeating: 0x5A, count: 100)
 
-/// Sixteen bytes; keys of different numbers are in no order.
+/// A pseudo-random key of 16 bytes.
 private func key(_ number: Int) -> [UInt8] {
     var random = SeededRandom(seed: UInt64(number), stream: 0)
     var key = [UInt8](repeating: 0x30, count: 16)

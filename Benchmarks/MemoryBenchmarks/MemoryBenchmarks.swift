@@ -8,7 +8,7 @@ let benchmarks: @Sendable () -> Void = {
         metrics: [.wallClock, .throughput], scalingFactor: .mega, maxDuration: .seconds(2), maxIterations: 200)
 
     Benchmark("arena allocate 64 B") { benchmark in
-        // A piece of 1 MiB, used again and again: page faults are another benchmark's business.
+        // Reuse one chunk of 1 MiB: another benchmark measures page faults.
         let arena = try Arena(capacity: 1 << 20, source: PageSource(.arena))
         benchmark.startMeasurement()
         for _ in benchmark.scaledIterations {
@@ -39,7 +39,7 @@ let benchmarks: @Sendable () -> Void = {
         }
     }
 
-    // 1 MiB a call shows the rate alone.
+    // At 1 MiB per call, the overhead of the call is negligible.
     for count in [64, 4096, 1 << 20] {
         let bytes = [UInt8](repeating: 0x5A, count: count)
         let rate = BenchmarkMetric.custom("MB/s", polarity: .prefersLarger, useScalingFactor: false)

@@ -7,7 +7,7 @@ let benchmarks: @Sendable () -> Void = {
     Benchmark.defaultConfiguration = .init(
         metrics: [.wallClock, .throughput], scalingFactor: .one, maxDuration: .seconds(2), maxIterations: 20_000)
 
-    // One entry at a time; as a host under load does it, many proposals in one turn; and many entries in a proposal.
+    // Three cases: one entry; many proposals at once, as on a host under load; many entries in one proposal.
     for (count, proposals) in [(1, 1), (1, 64), (100, 1)] {
         let title = "three cores commit \(count * proposals) entries, \(count) in a proposal"
         Benchmark(title) { benchmark in

@@ -41,7 +41,7 @@ package struct Trio {
         cores[member].step(input, log: disks[member], into: &readies[member])
     }
 
-    /// Carries out what the members ask for until they ask for nothing more.
+    /// Processes each member's `Ready` until all members are idle.
     private mutating func settle() {
         var isBusy = true
         while isBusy {
@@ -68,8 +68,7 @@ package struct Trio {
         }
     }
 
-    /// - Returns: the commit index after the entries were proposed to the leader, `proposals` times in one turn, and
-    ///   settled.
+    /// Proposes `entries` to the leader `proposals` times, runs the members until idle, and returns the commit index.
     package mutating func commit(_ entries: [ProposedEntry], proposals: Int = 1) throws -> LogIndex {
         for _ in 0..<proposals { _ = try cores[0].propose(entries, log: disks[0], into: &readies[0]) }
         settle()

@@ -1,6 +1,5 @@
-// The store piece by piece, through its public face: the skip list alone, the log, then a store whose tables sit in the
-// page cache. What a piece costs shows as the difference: an absent key costs the Bloom filter, a present one a block
-// more.
+// Measures the parts of the store through its public API: the skip list, the log, then tables in the page cache.
+// Differences show the cost of a part: an absent key costs the Bloom filter, and a present key also costs one block.
 import Base
 import Benchmark
 
@@ -13,7 +12,7 @@ struct BenchmarkKey {
     }
 }
 
-/// The same choices in every run.
+/// A pseudo-random number below `bound` that is the same in every run.
 func scattered(_ number: Int, below bound: Int) -> Int {
     var random = SeededRandom(seed: UInt64(number), stream: 0)
     return random.below(bound)
@@ -23,7 +22,7 @@ let entries = 100_000
 let value = [UInt8](repeating: 0x5A, count: 100)
 
 let benchmarks: @Sendable () -> Void = {
-    // Setting up costs more than most of what is measured, and is done again for each sample: a few samples.
+    // Take few samples: each repeats the setup, which costs more than most measurements.
     Benchmark.defaultConfiguration = .init(
         metrics: [.wallClock, .throughput], scalingFactor: .kilo, maxDuration: .seconds(1), maxIterations: 20)
     skipList()

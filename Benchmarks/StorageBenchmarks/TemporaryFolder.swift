@@ -10,7 +10,7 @@ enum TemporaryFolder {
         return String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// With what is in it, one level deep of folders included.
+    /// Removes a folder and its content recursively.
     static func remove(_ folder: String) {
         guard let names = opendir(folder) else { return }
         while let entry = readdir(names) {

@@ -1,12 +1,13 @@
-// A few threads for work that waits on the disk: reads of the store, of old log entries, opening of partitions.
+// A few threads for tasks that block on the disk: reading the store or old log entries, and opening partitions.
 import Glibc
 import Synchronization
 
-/// Runs closures in the order they come, on a fixed number of threads. What belongs to a request comes
-/// by ``offer(_:)``, which has a bound; what comes by ``run(_:)`` belongs to a group, and is one of a few for each.
+/// Starts closures in FIFO order on a fixed number of threads.
+///
+/// Client requests use `offer(_:)`, which is bounded. Groups use the unbounded `run(_:)`; each queues only a few tasks.
 package final class BlockingPool: Sendable {
     private struct Queue {
-        /// Nil: taken. What a closure holds must not outlive it by a queue that is never empty.
+        /// Dequeued entries become nil, so that their captures are released even if the queue never empties.
         var work: [(@Sendable () -> Void)?] = []
         var head = 0
         var isStopped = false
@@ -31,10 +32,10 @@ package final class BlockingPool: Sendable {
     private let tokens = Tokens()
     private let threads: Mutex<[WorkerThread]> = Mutex([])
 
-    /// Closures of requests that may wait; the next is not taken.
+    /// The queue length at which `offer(_:)` refuses further closures.
     package static let queueMax = 65_536
 
-    /// - Parameter name: of the threads, with a number behind it.
+    /// Starts `count` threads named `<name>-<number>`.
     package init(name: String, threads count: Int, niceness: Int32 = 0) {
         let workers = (0..<count).map { number in
             WorkerThread(name: "\(name)-\(number)", niceness: niceness) { [self] in
@@ -49,7 +50,7 @@ package final class BlockingPool: Sendable {
         tokens.add()
     }
 
-    /// As ``run(_:)``, unless too much waits already: then `work` is not run and the answer is false.
+    /// Enqueues `work`, or returns false if the queue is full or the pool has stopped.
     package func offer(_ work: @escaping @Sendable () -> Void) -> Bool {
         let isTaken = queue.withLock { queue in
             guard !queue.isStopped, queue.work.count - queue.head < Self.queueMax else { return false }
@@ -60,11 +61,10 @@ package final class BlockingPool: Sendable {
         return isTaken
     }
 
-    /// Threads beside the pool's own that ``forEach(_:_:)`` takes for as long as it runs.
+    /// The maximum number of temporary threads that `forEach(_:_:)` starts.
     private static let helpers = 4
 
-    /// Calls `body` with each number below `count` and returns when all calls have; several run at once, so that their
-    /// waits for the disk overlap.
+    /// Calls `body` with each number below `count` and waits for all calls. Several run at once to overlap their I/O.
     package func forEach(_ count: Int, _ body: @escaping @Sendable (Int) -> Void) {
         guard count > 1 else { return (0..<count).forEach(body) }
         let shared = SharedCounter()
@@ -73,7 +73,7 @@ package final class BlockingPool: Sendable {
         }
     }
 
-    /// Finishes what is queued, then ends the threads.
+    /// Lets the threads drain the queue and exit. Waits at most 5 seconds for each.
     package func stop() {
         queue.withLock { $0.isStopped = true }
         let threads = threads.withLock { $0 }
@@ -97,7 +97,7 @@ private final class SharedCounter: Sendable {
     }
 }
 
-/// A counting semaphore, without time-outs: those of semaphores count on the wall clock.
+/// A counting semaphore. It has no time-outs, because `sem_timedwait` uses the wall clock.
 private final class Tokens: @unchecked Sendable {
     // Unchecked: the pointer never changes, and semaphores are made for several threads.
     private let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)

@@ -1,13 +1,13 @@
 // Reads messages that ``ByteWriter`` builds. It never trusts a length: where the input ends too early it answers nil,
 // and the caller refuses the message.
 
-/// A cursor over a part of an array, which it keeps alive; what it gives out are slices of that array, not copies.
+/// A cursor that reads little-endian values from an array slice. It returns byte strings as slices, without copying.
 public struct ByteReader: Sendable {
-    /// What is read, from its first byte to its last.
+    /// The whole input, including the bytes already read.
     public let bytes: ArraySlice<UInt8>
     @usableFromInline var next: Int
 
-    /// Reads from the first byte on.
+    /// Creates a reader positioned at the first byte.
     @inlinable
     public init(_ bytes: ArraySlice<UInt8>) {
         self.bytes = bytes
@@ -22,11 +22,11 @@ public struct ByteReader: Sendable {
     @inlinable
     public var isAtEnd: Bool { next == bytes.endIndex }
 
-    /// What was not read yet.
+    /// The unread bytes.
     @inlinable
     public var rest: ArraySlice<UInt8> { bytes[next...] }
 
-    /// The next integer; nil, without moving, when fewer bytes are left than it has.
+    /// Reads a little-endian integer. Returns nil, without advancing, if too few bytes remain.
     @inlinable
     public mutating func read<Integer: FixedWidthInteger>(_ type: Integer.Type) -> Integer? {
         let size = MemoryLayout<Integer>.size

@@ -2,10 +2,10 @@
 
 /// A message under construction.
 public struct ByteWriter: Sendable {
-    /// What was written so far; whoever has the bytes of a part already appends them here.
+    /// The bytes written so far. Callers may append already encoded parts directly.
     public var bytes: [UInt8]
 
-    /// Goes on behind what is there already.
+    /// Creates a writer that appends to `bytes`.
     @inlinable
     public init(bytes: [UInt8] = []) {
         self.bytes = bytes
@@ -31,13 +31,13 @@ public struct ByteWriter: Sendable {
         return bytes.count
     }
 
-    /// Fills in the length of what was written since ``reserveLength()``, plus `more` bytes that are still to come.
+    /// Sets a reserved length to the bytes written since `start`, plus `more` bytes that are still to come.
     @inlinable
     public mutating func fillLength(from start: Int, adding more: Int = 0) {
         fill(UInt32(bytes.count - start + more), at: start - 4)
     }
 
-    /// Overwrites what was written at `position`.
+    /// Overwrites the four bytes at `position` with a little-endian value.
     @inlinable
     public mutating func fill(_ value: UInt32, at position: Int) {
         bytes.store(littleEndian: value, at: position)

@@ -2,13 +2,13 @@
 // between nodes.
 
 extension [UInt8] {
-    /// An integer in as many bytes as its type has.
+    /// Appends a fixed-width integer in little-endian order.
     @inlinable
     public mutating func append<Integer: FixedWidthInteger>(littleEndian value: Integer) {
         Swift.withUnsafeBytes(of: value.littleEndian) { append(contentsOf: $0) }
     }
 
-    /// LEB128: seven bits a byte, low bits first.
+    /// Appends an LEB128 varint: seven bits per byte, low bits first.
     @inlinable
     public mutating func append(varint value: UInt64) {
         var rest = value
@@ -19,14 +19,14 @@ extension [UInt8] {
         append(UInt8(truncatingIfNeeded: rest))
     }
 
-    /// A byte string with its length as a varint in front.
+    /// Appends the buffer's length as a varint, then its bytes.
     @inlinable
     public mutating func append(lengthPrefixed bytes: UnsafeRawBufferPointer) {
         append(varint: UInt64(bytes.count))
         append(contentsOf: bytes)
     }
 
-    /// A byte string with its length as a varint in front.
+    /// Appends the array's length as a varint, then its bytes.
     @inlinable
     public mutating func append(lengthPrefixed bytes: [UInt8]) {
         append(varint: UInt64(bytes.count))

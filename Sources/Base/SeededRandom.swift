@@ -4,7 +4,7 @@
 public struct SeededRandom: RandomNumberGenerator, Hashable, Sendable {
     @usableFromInline var state: UInt64
 
-    /// The same seed gives the same numbers.
+    /// Creates a generator. The same seed gives the same numbers.
     @inlinable
     public init(seed: UInt64) {
         state = seed
@@ -16,7 +16,7 @@ public struct SeededRandom: RandomNumberGenerator, Hashable, Sendable {
         state = SeededRandom.mix(seed &+ SeededRandom.mix(stream &+ 0x9E37_79B9_7F4A_7C15))
     }
 
-    /// 64 bits, each as likely as the other.
+    /// Returns 64 uniformly distributed bits.
     @inlinable
     public mutating func next() -> UInt64 {
         state &+= 0x9E37_79B9_7F4A_7C15
@@ -30,13 +30,13 @@ public struct SeededRandom: RandomNumberGenerator, Hashable, Sendable {
         return Int(next().multipliedFullWidth(by: UInt64(bound)).high)
     }
 
-    /// True `part` times in `whole`.
+    /// Returns true with probability `part / whole`.
     @inlinable
     public mutating func chance(_ part: Int, in whole: Int) -> Bool {
         below(whole) < part
     }
 
-    /// The finalizer alone: a good hash of one integer.
+    /// Hashes one integer with SplitMix64's finalizer.
     @inlinable
     public static func mix(_ value: UInt64) -> UInt64 {
         var z = value

@@ -38,7 +38,7 @@ package struct TextTable: Sendable {
         }
     }
 
-    /// Fills up with blanks, on the left of a text that stands to the right.
+    /// Pads `text` with spaces to `width`; aligns it to the right if `right` is set.
     package static func pad(_ text: String, _ width: Int, right: Bool = false) -> String {
         let spaces = String(repeating: " ", count: max(0, width - text.count))
         return right ? spaces + text : text + spaces

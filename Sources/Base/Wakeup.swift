@@ -1,7 +1,6 @@
-// How threads of a node wait for each other or for time to pass: on a word of memory and the monotonic clock. Never on
-// the wall clock, which may be set back by an hour while somebody waits for ten milliseconds of it (a semaphore's
-// time-out counts on it under Linux). To wake a thread that does not sleep costs one exchange of that word and no
-// system call.
+// Threads wait on a word of memory with a deadline on the monotonic clock. Semaphore time-outs on Linux use the wall
+// clock, which may be set back by an hour during a wait of ten milliseconds. Waking a thread that is not asleep costs
+// one atomic exchange and no system call.
 import CEngine
 import Synchronization
 
@@ -27,7 +26,7 @@ private final class WaitWord: @unchecked Sendable {
     func wakeWaiters() { strata_wake_waiters(UnsafeRawPointer(word)) }
 }
 
-/// Wakes a sleeping loop. Wake-ups do not pile up: those of one sleep are one. One thread sleeps, any may wake.
+/// Wakes a sleeping loop. Several wake-ups coalesce into one. One thread sleeps; any thread may wake it.
 package final class Wakeup: Sendable {
     private enum State {
         static let awake: UInt32 = 0
@@ -39,7 +38,7 @@ package final class Wakeup: Sendable {
 
     package init() {}
 
-    /// No sleep is longer, whatever it was asked for.
+    /// The upper limit of every sleep.
     package static let nanosecondsMax: UInt64 = 1_000_000_000
 
     /// Ends the sleep under way, or the next one at once.
@@ -69,13 +68,13 @@ package final class Occurrence: Sendable {
 
     package init() {}
 
-    /// It has happened.
+    /// Signals the event and wakes all waiters.
     package func happen() {
         state.word.pointee.store(Self.past, ordering: .releasing)
         state.wakeWaiters()
     }
 
-    /// Waits for it; false when it has not happened in time.
+    /// Waits for the event; returns false on a time-out.
     package func wait(seconds: Double) -> Bool {
         let deadline = MonotonicClock.now() + UInt64(max(0, seconds) * 1e9)
         while state.word.pointee.load(ordering: .acquiring) != Self.past {

@@ -8,8 +8,8 @@ import Synchronization
 package final class WorkerThread: Sendable {
     private let end = Occurrence()
 
-    /// For threads that move snapshots: threads that answer clients go first. Linux hands it on to threads that such a
-    /// thread starts, so it must start none.
+    /// The niceness of snapshot transfer threads, so that client threads run first. On Linux new threads inherit it, so
+    /// a transfer thread must not start any.
     package static let bulkNiceness: Int32 = 10
 
     private static let stackBytes = 1 << 20
@@ -24,7 +24,7 @@ package final class WorkerThread: Sendable {
         let start = Unmanaged.passRetained(
             ThreadStart {
                 strata_name_this_thread(name)
-                // Where it is refused the thread runs like all others.
+                // If the call fails, the thread keeps its inherited priority.
                 if niceness > 0 { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness) }
                 body()
                 end.happen()

@@ -1,16 +1,19 @@
-// The commands that change users and roles. The proposer brings all that is random or depends on a clock, so that
-// every replica computes the same table.
+// The commands that change users and roles. The proposer supplies all random values and times, so that every replica
+// computes the same table.
 
 /// One change of the ``AccessTable``.
 public enum AccessChange: Hashable, Sendable {
     /// Adds the first administrator. It succeeds once in the life of a cluster, and before any other change.
     case bootstrap(name: String, password: PasswordHash)
+    /// Adds a user with existing roles. Without a password, the user needs a token or a certificate.
     case addUser(name: String, password: PasswordHash?, roles: [String])
     /// Replaces the password, the roles or both; nil leaves a part as it is.
     case changeUser(name: String, password: PasswordHash?, roles: [String]?)
+    /// Removes a user and the user's tokens. The last administrator can't be removed.
     case removeUser(name: String)
     /// Adds a token, and drops the user's tokens that have expired by the proposer's clock.
     case addToken(user: String, token: User.Token, nowSeconds: UInt64)
+    /// Removes one token of a user.
     case revokeToken(user: String, id: String)
     /// Adds a role, or replaces its permissions.
     case setRole(Role)

@@ -39,7 +39,7 @@ extension AccessChange {
         return writer.bytes
     }
 
-    /// Reads what ``encoded`` wrote; nil if the bytes are no valid change.
+    /// Decodes a change; nil if it is malformed or invalid.
     public init?(encoded bytes: ArraySlice<UInt8>) {
         var fields = FieldReader(bytes)
         guard let change = try? fields.change(), fields.isAtEnd, (try? change.validate()) != nil else { return nil }
@@ -70,7 +70,7 @@ extension AccessTable {
         return writer.bytes
     }
 
-    /// Reads what ``encoded`` wrote; nil if the bytes are no table with an administrator.
+    /// Decodes a table; nil if it is malformed or has no administrator.
     public init?(encoded bytes: ArraySlice<UInt8>) {
         var fields = FieldReader(bytes)
         guard let table = try? fields.table(), fields.isAtEnd else { return nil }

@@ -32,7 +32,7 @@ public struct AccessError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Says what happened and what to do.
     public let description: String
 
-    /// Makes an error of its kind and its sentence.
+    /// Creates an error from a code and a message.
     public init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description

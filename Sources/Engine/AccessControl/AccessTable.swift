@@ -3,7 +3,7 @@
 
 /// Who may call the cluster, and what each user may do.
 public struct AccessTable: Hashable, Sendable {
-    /// The index of the entry that changed the table last; 0 before the bootstrap. A cache is valid while it stays.
+    /// The index of the entry that last changed the table; 0 before the bootstrap. Use it to invalidate caches.
     public private(set) var version: UInt64 = 0
     private var usersByName: [String: User] = [:]
     private var rolesByName = Dictionary(uniqueKeysWithValues: Role.builtIn.map { ($0.name, $0) })

@@ -1,5 +1,5 @@
-// Everything that one user may do. Front ends ask for each request, so a question about one resource allocates nothing.
-// What no permission allows is denied.
+// Everything that one user may do. Front ends check every request, so a check of one resource allocates nothing. An
+// action is denied unless a permission allows it.
 
 /// The permissions of all roles of a user.
 public struct Grants: Hashable, Sendable {

@@ -3,9 +3,10 @@
 
 /// What a caller does with a resource. No action implies another.
 public enum Action: CaseIterable, Sendable {
+    /// Reading a resource, writing to it, or administering it.
     case read, write, manage
 
-    /// The word in a permission's text. It is no raw value, because `==` would then compare strings.
+    /// The word in a permission's text. It is not a raw value, because `==` would then compare strings.
     public var name: String {
         switch self {
         case .read: "read"
@@ -17,10 +18,15 @@ public enum Action: CaseIterable, Sendable {
 
 /// What a request touches.
 public enum Resource: Hashable, Sendable {
+    /// A topic, by name.
     case topic(String)
+    /// A consumer group, by name.
     case group(String)
+    /// A key of the key-value store.
     case key([UInt8])
+    /// The cluster itself.
     case cluster
+    /// The users and roles.
     case users
 
     /// The resource without its name.
@@ -39,6 +45,7 @@ public enum Resource: Hashable, Sendable {
 public struct Permission: Hashable, Sendable, LosslessStringConvertible {
     /// The kinds of resources.
     public enum Kind: CaseIterable, Sendable {
+        /// The kind of the ``Resource`` case with the same name.
         case topic, group, key, cluster, users
 
         /// The word in a permission's text.

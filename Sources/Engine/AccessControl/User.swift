@@ -61,7 +61,7 @@ public struct User: Hashable, Sendable {
     public let id: UInt64
     /// The name to sign in with, and the common name of the user's certificates.
     public let name: String
-    /// Nil if the user signs in with tokens or certificates only.
+    /// The password's hash; nil if the user signs in only with tokens or certificates.
     public internal(set) var password: PasswordHash?
     /// Names of roles that exist, sorted.
     public internal(set) var roles: [String]

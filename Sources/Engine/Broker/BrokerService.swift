@@ -14,15 +14,19 @@ public enum Acks: Hashable, Sendable {
 
 /// Bounds of the broker.
 public enum BrokerLimits {
+    /// The maximum length of a topic name.
     public static let topicNameBytesMax = 249
+    /// The maximum number of partitions in one topic.
     public static let partitionsPerTopicMax: UInt32 = 10_000
+    /// The maximum number of partitions in all topics together.
     public static let partitionsPerClusterMax: UInt32 = 10_000
-    /// Of a topic that a version before feature level 2 creates.
+    /// The limit for topics created before feature level 2.
     static let partitionsPerOldTopicMax: UInt32 = 256
-    /// Replicas of a partition when nothing is said, or as many as there are voters.
+    /// The default number of replicas per partition. A cluster with fewer voters uses all of them.
     public static let replicationFactorDefault: UInt32 = 3
-    /// One record batch, which is one Raft entry.
+    /// The maximum size of a record batch. Each batch is one Raft entry.
     public static let batchBytesMax = 8 * 1024 * 1024
+    /// The upper bound on the `maxBytes` of a fetch.
     public static let fetchBytesMax = 8 * 1024 * 1024
     /// How long a request waits for a leader, a partition that is being opened, or a node that has just started, before
     /// it is refused as "not ready". An election takes a tenth of it.
@@ -31,11 +35,13 @@ public enum BrokerLimits {
 
 /// Which offsets of a partition can be read.
 public struct PartitionOffsets: Hashable, Sendable {
+    /// The first offset that can be read.
     public var logStartOffset: UInt64
     /// First offset that is not committed.
     public var highWatermark: UInt64
-    /// Tells the partition from another one of the same name, whose topic was deleted.
+    /// Distinguishes this partition from a partition of a deleted topic with the same name.
     public var partitionID: UInt64 = 0
+    /// Creates a range of readable offsets.
     public init(logStartOffset: UInt64, highWatermark: UInt64) {
         self.logStartOffset = logStartOffset
         self.highWatermark = highWatermark
@@ -44,8 +50,9 @@ public struct PartitionOffsets: Hashable, Sendable {
 
 /// Which replicas of a partition may answer a read.
 public enum ReadReplica: Hashable, Sendable {
+    /// Only the leader answers.
     case leader
-    /// One that does not lead answers up to its own high watermark. What lies above is `unavailable` there.
+    /// A follower also answers, up to its own high watermark. Higher offsets are `unavailable` there.
     case any
 }
 
@@ -53,7 +60,9 @@ public enum ReadReplica: Hashable, Sendable {
 public struct ProduceReceipt: Hashable, Sendable {
     /// Offset of its first record; 0 for `Acks.none`, which waits for nothing.
     public var baseOffset: UInt64
+    /// The number of records in the batch.
     public var recordCount: UInt32
+    /// Creates a receipt for one batch.
     public init(baseOffset: UInt64, recordCount: UInt32) {
         self.baseOffset = baseOffset
         self.recordCount = recordCount
@@ -62,14 +71,17 @@ public struct ProduceReceipt: Hashable, Sendable {
 
 /// What a fetch found: whole record batches (Kafka v2), back to back. The first may begin below the asked offset.
 public struct FetchedBatches: Sendable {
+    /// The encoded batches; empty at the end of the log.
     public var bytes: [UInt8]
     /// Offset to ask for next.
     public var nextOffset: UInt64
     /// First offset that is not committed yet; nothing at or above it is ever returned.
     public var highWatermark: UInt64
+    /// The partition's first readable offset.
     public var logStartOffset: UInt64
-    /// As in ``PartitionOffsets``.
+    /// Distinguishes this partition from a partition of a deleted topic with the same name.
     public var partitionID: UInt64 = 0
+    /// Creates the result of a fetch.
     public init(bytes: [UInt8], nextOffset: UInt64, highWatermark: UInt64, logStartOffset: UInt64) {
         self.bytes = bytes
         self.nextOffset = nextOffset
@@ -80,12 +92,16 @@ public struct FetchedBatches: Sendable {
 
 /// A topic that is to be created.
 public struct NewTopic: Hashable, Sendable {
+    /// The topic's name: letters, digits, `.`, `_` and `-`.
     public var name: String
+    /// The number of partitions.
     public var partitions: UInt32
     /// Replicas of each partition; 0: ``BrokerLimits/replicationFactorDefault``, or as many as there are voters.
     public var replicationFactor: UInt32
+    /// Changes to the default settings.
     public var settings: [TopicSettings.Change]
 
+    /// Describes a topic to create.
     public init(
         name: String, partitions: UInt32, replicationFactor: UInt32 = 0, settings: [TopicSettings.Change] = []
     ) {
@@ -96,15 +112,23 @@ public struct NewTopic: Hashable, Sendable {
     }
 }
 
+/// One partition as the answering node sees it.
 public struct PartitionDescription: Hashable, Sendable {
+    /// The partition's number in its topic, from 0.
     public var partition: UInt32
+    /// The leader; nil if none is known or it can't serve yet.
     public var leader: MemberAddress?
+    /// The Raft term; 0 if this node has no replica.
     public var term: UInt64
+    /// The names of the nodes that should hold a replica.
     public var replicas: [String]
+    /// The first readable offset of this node's replica; 0 without one.
     public var logStartOffset: UInt64
+    /// The first uncommitted offset of this node's replica; 0 without one.
     public var highWatermark: UInt64
     /// Why the node that answers can't serve its replica; nil when it can.
     public var problem: String?
+    /// Creates a description of a partition.
     public init(
         partition: UInt32, leader: MemberAddress?, term: UInt64, replicas: [String], logStartOffset: UInt64,
         highWatermark: UInt64, problem: String? = nil
@@ -119,14 +143,19 @@ public struct PartitionDescription: Hashable, Sendable {
     }
 }
 
+/// One topic as the answering node sees it.
 public struct TopicDescription: Hashable, Sendable {
+    /// The topic's name.
     public var name: String
-    /// Tells it from another topic that had its name.
+    /// Distinguishes this topic from deleted topics with the same name.
     public var id: UInt64
     /// Replicas that each partition should have; 0: one on every member.
     public var replicationFactor: UInt32
+    /// The topic's settings.
     public var settings: TopicSettings
+    /// The partitions, ordered by number.
     public var partitions: [PartitionDescription]
+    /// Creates a description of a topic.
     public init(
         name: String, id: UInt64 = 0, replicationFactor: UInt32 = 0, settings: TopicSettings = TopicSettings(),
         partitions: [PartitionDescription]
@@ -139,12 +168,17 @@ public struct TopicDescription: Hashable, Sendable {
     }
 }
 
-/// Everything a client needs to find its way.
+/// The metadata that a client needs to route its requests.
 public struct ClusterDescription: Hashable, Sendable {
+    /// The cluster's id.
     public var clusterID: String
+    /// The names and addresses of all members.
     public var members: [MemberAddress]
+    /// The leader of the controller group, if known.
     public var controller: MemberAddress?
+    /// The topics, sorted by name.
     public var topics: [TopicDescription]
+    /// Creates a description of a cluster.
     public init(clusterID: String, members: [MemberAddress], controller: MemberAddress?, topics: [TopicDescription]) {
         self.clusterID = clusterID
         self.members = members
@@ -160,9 +194,10 @@ public protocol BrokerService: AnyObject, Sendable {
     func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
-    /// Gives an id to a new idempotent producer, which numbers the records of its batches in each partition. A batch
-    /// that is sent again is then stored once. Fails as `unsupported` while a member of the cluster is of a version
-    /// that knows no such ids: batches are sent without one then.
+    /// Assigns an id to a new idempotent producer.
+    ///
+    /// The producer numbers its records per partition, so a resent batch is stored only once. Fails with `unsupported`
+    /// while a member runs a version without producer ids; send batches without an id in that case.
     func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void)
 
     /// Appends one record batch (Kafka v2; checked here). Its base offset and leader epoch are stamped by the leader.
@@ -176,42 +211,44 @@ public protocol BrokerService: AnyObject, Sendable {
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
 
-    /// The node's current picture; immediate. A node that has just started knows no topic yet.
+    /// Returns this node's current metadata without waiting. A node that has just started knows no topics yet.
     func describe() -> ClusterDescription
 
-    /// Appends one record batch as above, and waits while no leader of the partition is known.
-    /// - Parameter waitMilliseconds: how long to wait for a leader, for the partition to be opened here, or for this
-    ///   node to know whether the topic exists; then the answer is `unavailable`, and nothing was written.
+    /// Appends one record batch, waiting for a leader if none is known.
+    ///
+    /// Waits up to `waitMilliseconds` for a leader, for the partition to open here, or for this node to learn whether
+    /// the topic exists. After that the answer is `unavailable`, and nothing was written.
     func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 
-    /// The node's picture, once it is known not to be older than this node's start; what it says of the topics that are
-    /// named covers everything that was created before the call. `unavailable` when that can't be had in time.
-    /// - Parameter topics: those that the answer is about; empty means all.
+    /// Returns metadata that is no older than this node's start.
+    ///
+    /// The answer includes each topic named in `topics` that was created before the call. An empty list asks about all
+    /// topics. Fails with `unavailable` if the node can't catch up within `waitMilliseconds`.
     func describe(
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void)
 
-    /// Which offsets of a partition can be read now; answers like
-    /// ``fetch(topic:partition:offset:maxBytes:waitMilliseconds:completion:)`` on a node that does not lead.
+    /// Returns the readable offsets of a partition. A follower answers `notLeader`.
     func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void)
 
-    /// As above, and says which replicas may answer.
+    /// Reads committed batches from an offset; `replica` says whether a follower may answer.
     func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
 
-    /// As above, and says which replicas may answer.
+    /// Returns the readable offsets of a partition; `replica` says whether a follower may answer.
     func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void)
 }
 
-/// What a broker does that is always ready.
+/// Default implementations for a broker that is always ready.
 extension BrokerService {
+    /// Fails with `unsupported`.
     public func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
         completion(
             .failure(.invalid(.unsupported, "this broker gives no ids to producers; send batches without one")))
@@ -225,6 +262,7 @@ extension BrokerService {
         createTopic(NewTopic(name: name, partitions: partitions), ifNotExists: ifNotExists, completion: completion)
     }
 
+    /// Appends the batch without waiting for a leader.
     public func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
@@ -232,6 +270,7 @@ extension BrokerService {
         produce(topic: topic, partition: partition, batch: batch, acks: acks, completion: completion)
     }
 
+    /// Returns the current metadata without waiting.
     public func describe(
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
@@ -239,6 +278,7 @@ extension BrokerService {
         completion(.success(describe()))
     }
 
+    /// Fetches from the leader and ignores `replica`.
     public func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
@@ -248,6 +288,7 @@ extension BrokerService {
             completion: completion)
     }
 
+    /// Returns the leader's offsets and ignores `replica`.
     public func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
@@ -255,6 +296,7 @@ extension BrokerService {
         offsets(topic: topic, partition: partition, completion: completion)
     }
 
+    /// Looks up the offsets in the current metadata.
     public func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void

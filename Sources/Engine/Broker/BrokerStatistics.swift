@@ -1,5 +1,4 @@
-// A node's topics and the cluster's partitions in numbers, put together when metrics are asked for. It only reads, and
-// never waits for the host's thread.
+// Statistics of topics and partitions, computed when metrics are requested. Never waits for the host's thread.
 public import Cluster
 import Raft
 import SegmentedLog
@@ -9,22 +8,23 @@ import Synchronization
 public struct BrokerStatistics: Sendable {
     /// One topic, or all those without counters of their own.
     public struct Topic: Sendable {
-        /// Nil: the topics beyond ``TopicTable/countedTopicsMax``.
+        /// The topic's name; nil for the sum of all topics beyond ``TopicTable/countedTopicsMax``.
         public let name: String?
+        /// The topic's traffic counters.
         public let counters: TopicCounters
         /// Bytes of the log files on this node.
         public fileprivate(set) var logBytes: UInt64 = 0
-        /// Records that can be read, of the partitions that this node leads.
+        /// Readable records in the partitions that this node leads.
         public fileprivate(set) var records: UInt64 = 0
     }
 
-    /// By name.
+    /// The topics, sorted by name.
     public private(set) var topics: [Topic]
     /// Partitions of the cluster of which this node knows no leader.
     public private(set) var leaderlessPartitions = 0
-    /// Replicas on the voter that has most of them, less those on the one that has fewest.
+    /// The difference between the highest and the lowest replica count among the voters.
     public private(set) var replicaSkew = 0
-    /// The same of partitions that they lead.
+    /// The difference between the highest and the lowest leader count among the voters.
     public private(set) var leaderSkew = 0
     /// Idempotent producers that the partitions of this node remember.
     public private(set) var producers = 0

@@ -1,22 +1,23 @@
-// The controller group's state machine: takes committed commands to ``ControllerState`` and tells the node what they
-// changed. Of a state that comes as a whole, from a file or from another member, it tells what the node does not know.
+// The controller group's state machine. It applies committed commands to ``ControllerState`` and reports the changes to
+// the node. After a snapshot is loaded or received, it reports the difference to the node's topic table.
 public import AccessControl
 public import Cluster
 public import Raft
 public import SegmentedLog
 import Synchronization
 
-/// What the node does with the changes; called on the host's thread in the order of the log, old entries included.
+/// Callbacks for changes of the controller's state. They run on the host's thread in log order, also during replay.
 public struct ControllerObserver {
-    /// The members are others.
+    /// Called when the desired membership changes.
     public var declared: (ClusterMembership) -> Void
-    /// The members can all read more.
+    /// Called when the cluster's feature level rises.
     public var raised: (UInt32) -> Void
-    /// The state came as a whole, without the entries that led to it. What it changes is told next.
+    /// Called when a snapshot replaces the state. The other callbacks then report the differences.
     public var replaced: (ControllerState) -> Void
-    /// Topics are new, other than before, or gone.
+    /// Called when topics are created, changed or deleted.
     public var changed: (ControllerState.Change) -> Void
 
+    /// Creates an observer. Omitted callbacks do nothing.
     public init(
         declared: @escaping (ClusterMembership) -> Void = { _ in }, raised: @escaping (UInt32) -> Void = { _ in },
         replaced: @escaping (ControllerState) -> Void = { _ in },
@@ -29,7 +30,7 @@ public struct ControllerObserver {
     }
 }
 
-/// The controller's state, as any thread may look at it. Written by its state machine and its snapshots only.
+/// Thread-safe access to the controller's state. Only its state machine and its snapshot store write it.
 public final class ControllerView: Sendable {
     private let content: Mutex<ControllerSnapshot>
     /// A copy of the state's table. Event loops read it, and must not wait while thousands of replicas are placed.
@@ -41,14 +42,14 @@ public final class ControllerView: Sendable {
         accessCopy = Mutex(snapshot.state.access)
     }
 
-    /// - Parameter founders: the members before any command.
+    /// Creates the state before the first command, with the founding members.
     public convenience init(founders: [Member]) {
         self.init(ControllerSnapshot(ControllerState(founders: founders), at: SnapshotPoint()))
     }
 
-    /// A copy; what comes later does not change it.
+    /// A copy of the current state.
     public var current: ControllerState { content.withLock { $0.state } }
-    /// The same with the last entry that it covers.
+    /// A copy of the current state with the last entry that it covers.
     public var snapshot: ControllerSnapshot { content.withLock { $0 } }
     /// The users and roles of the state.
     public var access: AccessTable { accessCopy.withLock { $0 } }
@@ -64,7 +65,7 @@ public final class ControllerView: Sendable {
         }
     }
 
-    /// An entry changed nothing.
+    /// Records an entry that did not change the state.
     fileprivate func advance(to point: SnapshotPoint) { content.withLock { $0.point = point } }
 
     func replace(by snapshot: ControllerSnapshot) {
@@ -88,9 +89,9 @@ public final class ControllerMachine: StateMachine {
     private let diagnostics: Diagnostics
     private let snapshots: ControllerSnapshots?
 
-    /// - Parameters:
-    ///   - view: the state that the log goes on from.
-    ///   - snapshots: of the same view; nil: the log is never cut.
+    /// Creates a state machine that continues from the state in `view`.
+    ///
+    /// `snapshots` must use the same view. Without it, the log is never compacted.
     public init(
         view: ControllerView, topics: TopicTable, partitionsMax: Int? = nil, diagnostics: Diagnostics = Diagnostics(),
         snapshots: ControllerSnapshots? = nil, observer: ControllerObserver = ControllerObserver()
@@ -104,12 +105,16 @@ public final class ControllerMachine: StateMachine {
         self.observer = observer
     }
 
+    /// The controller's entries are command frames.
     public var frameKind: FrameKind { .command }
+    /// The last entry that the initial state covers.
     public let appliedAtStart: UInt64
+    /// The controller's snapshot store; nil if the log is never compacted.
     public var snapshotStore: (any SnapshotStore)? { snapshots }
 
     // MARK: before a command is proposed
 
+    /// Refuses a command that is malformed, exceeds a limit or is not allowed yet.
     public func validate(_ payload: [UInt8]) -> RequestError? {
         guard let command = ControllerCommand(payload[...]) else { return Self.unreadable("the command") }
         switch command {
@@ -127,11 +132,11 @@ public final class ControllerMachine: StateMachine {
         }
     }
 
-    /// What a command that adds partitions or replicas would exceed, if anything: it is tried on a copy.
+    /// Applies the command to a copy of the state and returns an error if the result exceeds a partition limit.
     private func checkBudget(_ command: ControllerCommand, _ name: String) -> RequestError? {
         let before = view.current
         var after = before
-        // What it would be refused for is said when it is applied.
+        // Other errors are reported when the command is applied.
         guard case .success = after.apply(command, at: .max).result else { return nil }
         let (held, most) = (before.partitionCount, Int(BrokerLimits.partitionsPerClusterMax))
         guard after.partitionCount <= max(most, held) else {
@@ -155,6 +160,7 @@ public final class ControllerMachine: StateMachine {
 
     // MARK: once it is committed
 
+    /// Applies a command and notifies the observer. An unreadable command is reported and skipped.
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         let point = SnapshotPoint(index: entry.index, term: entry.term)
         guard let command = ControllerCommand(entry.payload) else {
@@ -172,12 +178,14 @@ public final class ControllerMachine: StateMachine {
         return result
     }
 
+    /// Moves past an entry that holds no command.
     public func advance(to header: FrameHeader) {
         view.advance(to: SnapshotPoint(index: header.index, term: header.term))
     }
 
-    // MARK: a state that came as a whole
+    // MARK: snapshots
 
+    /// Reports the changes that the installed snapshot brought.
     public func didInstallSnapshot(through index: LogIndex) { announce() }
 
     /// Tells the observer how the state differs from what the topic table has. A node that starts from a file calls it
@@ -203,7 +211,7 @@ public final class ControllerMachine: StateMachine {
 }
 
 extension BrokerLimits {
-    /// What is wrong with a new topic, if anything. Names become folder names: letters, digits, `.`, `_` and `-`.
+    /// Checks a new topic's name and partition count. Names become folder names: letters, digits, `.`, `_` and `-`.
     public static func check(
         topic name: String, partitions: UInt32, of most: UInt32 = partitionsPerTopicMax
     ) -> RequestError? {

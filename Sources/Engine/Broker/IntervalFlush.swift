@@ -1,5 +1,5 @@
-// Syncs the logs of topics whose records reach the disks once a second (`flush=interval`). Beside the log writers, so
-// that nobody's write waits for it, and one log at a time. It must never run on the host's thread.
+// Syncs the logs of `flush=interval` topics once a second, one log at a time. It runs apart from the log writers so
+// that no write waits for it. The syncs must never run on the host's thread.
 import Cluster
 import SegmentedLog
 import Synchronization
@@ -20,8 +20,8 @@ final class IntervalFlush: Sendable {
         self.blocking = blocking
     }
 
-    /// Has the logs synced when that is due. Returns at once; to be called several times a second, by one thread.
-    /// - Parameter now: nanoseconds of a clock that only goes forward.
+    /// Starts a round of syncs if one is due. Returns at once. Call it several times a second, from one thread.
+    /// - Parameter now: monotonic nanoseconds.
     func poll(now: UInt64) {
         guard now >= nextRound.load(ordering: .relaxed) else { return }
         nextRound.store(now + Self.interval, ordering: .relaxed)
@@ -30,7 +30,7 @@ final class IntervalFlush: Sendable {
         else { return }
         let isTaken = blocking.offer { [self] in
             for partition in topics.partitions where topics.record(partition.topic)?.settings.flush == .interval {
-                // A log that can't be synced tells so whoever appends to it next.
+                // The next append reports a failed sync.
                 try? partition.log.sync()
             }
             isFlushing.store(false, ordering: .releasing)

@@ -1,5 +1,5 @@
 // One topic partition on this node. The group's log is the data: applying an entry moves the high watermark and wakes
-// those who wait for it, nothing is copied. Reads come from any thread and never pass the high watermark.
+// waiting consumers, and copies nothing. Reads come from any thread and never pass the high watermark.
 public import Cluster
 import Raft
 import Records
@@ -10,12 +10,12 @@ import Synchronization
 public final class Partition: Sendable {
     /// Name of the topic.
     public let topic: String
-    /// From 0 on, in its topic.
+    /// The partition's number in its topic, from 0.
     public let number: UInt32
     /// The Raft group that replicates it.
     public let group: GroupID
     let log: SegmentedLog
-    /// Of its topic.
+    /// Shared by all partitions of the topic.
     let counters: TopicCounters
 
     private struct State {
@@ -23,7 +23,7 @@ public final class Partition: Sendable {
         /// The newest applied entry. A leader knows the true high watermark once it has applied one of its own term.
         var applied: SnapshotPoint
         var producers = ProducerLedger()
-        /// The log is damaged where it would have to be read for the producers.
+        /// Set when log damage prevents loading the producer table.
         var producersFailure: String?
         /// See ``Partition/discard(before:)``.
         var firstOffsetKept: UInt64 = 0
@@ -36,13 +36,13 @@ public final class Partition: Sendable {
         var body: @Sendable () -> Void
     }
     private let state: Mutex<State>
-    /// True while somebody waits; a look at it spares ``expire(now:)`` the lock.
+    /// Lets ``expire(now:)`` skip the lock when no consumer waits.
     private let hasWaiters = Atomic<Bool>(false)
 
     /// Consumers that may wait at the end of one partition.
     public static let waitersMax = 4096
 
-    /// - Parameter counters: of the topic; see ``TopicTable/counters(of:)``.
+    /// Creates a partition over an open log. Get `counters` from ``TopicTable/counters(of:)``.
     public init(
         topic: String, number: UInt32, group: GroupID, log: SegmentedLog, counters: TopicCounters = TopicCounters()
     ) {
@@ -51,14 +51,14 @@ public final class Partition: Sendable {
         self.number = number
         self.group = group
         self.log = log
-        // What the log no longer holds was committed.
+        // Entries before the log's head were committed.
         let head = log.head
         var state = State(highWatermark: head.offset, applied: SnapshotPoint(index: head.index, term: head.term))
         state.producers.skip(to: state.highWatermark)
         self.state = Mutex(state)
     }
 
-    /// What people call it.
+    /// The name used in messages.
     var title: String { "\(topic)-\(number)" }
 
     /// First offset that is not committed.
@@ -69,7 +69,9 @@ public final class Partition: Sendable {
     public var logStartOffset: UInt64 { max(log.firstOffset, firstOffsetKept) }
 
     /// Reads committed batches from `offset` on. Blocks on the disk.
-    /// - Parameter damaged: told when the log can't be read because it is damaged.
+    ///
+    /// Calls `damaged` if the read finds log damage.
+    /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
     public func read(
         from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
     ) throws(RequestError) -> FetchedBatches {
@@ -119,14 +121,14 @@ public final class Partition: Sendable {
         }
     }
 
-    /// Called under the lock when they have changed.
+    /// Called under the lock after the waiters change.
     private func noteWaiters(_ waiters: [Waiter]) {
         guard waiters.isEmpty == hasWaiters.load(ordering: .relaxed) else { return }
         hasWaiters.store(!waiters.isEmpty, ordering: .relaxed)
         counters.awaitedPartitions.add(waiters.isEmpty ? -1 : 1, ordering: .relaxed)
     }
 
-    /// Wakes consumers whose time is over.
+    /// Wakes consumers whose deadline has passed.
     public func expire(now: UInt64) {
         guard hasWaiters.load(ordering: .relaxed) else { return }
         let late = state.withLock { state -> [Waiter] in
@@ -139,9 +141,9 @@ public final class Partition: Sendable {
         for waiter in late { waiter.body() }
     }
 
-    // MARK: what the state machine tells
+    // MARK: called by the state machine
 
-    /// An entry was applied whose records, if it has any, nobody looked at; nor at those before it, perhaps.
+    /// Moves past an applied entry without examining its records or those of skipped entries before it.
     func advance(to header: FrameHeader) {
         state.withLock { state in
             if header.endOffset > state.highWatermark {
@@ -152,8 +154,8 @@ public final class Partition: Sendable {
         }
     }
 
-    /// A batch was applied.
-    /// - Returns: true when the table of producers is not known, nobody reads it, and it could be read.
+    /// Records an applied batch.
+    /// - Returns: true if the producer table needs loading: it is not loaded, no load runs, and no damage is known.
     func append(_ header: FrameHeader, by producer: RecordBatch.Producer) -> Bool {
         state.withLock { state in
             if header.baseOffset > state.highWatermark { state.producers.skip(to: header.baseOffset) }
@@ -176,17 +178,18 @@ public final class Partition: Sendable {
 
     // MARK: retention
 
-    /// Records in front of an offset are not shown any more: whole segments of them are deleted, once the table of
-    /// producers is in its file. Must follow from the log, so that all replicas begin with the same record; a follower
-    /// without room for more entries learns it earlier, from its leader's heartbeat.
+    /// Hides the records before an offset.
+    ///
+    /// Their segments are deleted once the producer table is saved. The offset must come from the log, so that all
+    /// replicas start at the same record. A follower with a full disk learns it earlier, from its leader's heartbeat.
     public func discard(before offset: UInt64) {
         state.withLock { $0.firstOffsetKept = max($0.firstOffsetKept, min(offset, $0.highWatermark)) }
     }
 
     var firstOffsetKept: UInt64 { state.withLock { $0.firstOffsetKept } }
 
-    /// Somebody counts the records in front of `end` as removed.
-    /// - Returns: where those begin that nobody has counted before; `start` or behind it.
+    /// Claims the records before `end` for the removal metrics, so that each is counted once.
+    /// - Returns: the first offset not counted yet; at least `start`.
     func claimRemoval(from start: UInt64, to end: UInt64) -> UInt64 {
         state.withLock { state in
             defer { state.removalsCounted = max(state.removalsCounted, end) }
@@ -200,7 +203,7 @@ public final class Partition: Sendable {
 extension Partition {
     /// What is known of one producer.
     enum KnownProducer {
-        /// Nil: it has not written, or so long ago that nobody remembers.
+        /// Nil: the producer has not written, or was evicted from the table.
         case known(ProducerHistory?)
         case unread
         /// The log can't be read.
@@ -222,18 +225,18 @@ extension Partition {
         state.withLock { state in state.producers.table.map { ($0, state.applied) } }
     }
 
-    /// Somebody begins to read the table.
-    /// - Returns: the offset up to which that has to be done; nil when it is known.
+    /// Starts a load of the producer table.
+    /// - Returns: the offset to read up to; nil if the table is already loaded.
     func beginReadingProducers() -> UInt64? {
         state.withLock { $0.producers.beginReading() ? $0.highWatermark : nil }
     }
 
-    /// - Parameter table: of everything in front of the offset that ``beginReadingProducers()`` returned.
+    /// - Parameter table: covers all records before the offset that ``beginReadingProducers()`` returned.
     func finishReadingProducers(_ table: ProducerTable) {
         state.withLock { $0.producers.finishReading(table, end: $0.highWatermark) }
     }
 
-    /// - Parameter damage: what will not pass by itself; nil: whoever needs the table next tries again.
+    /// - Parameter damage: a permanent failure; if nil, the next use of the table retries the load.
     func failReadingProducers(_ damage: String?) {
         state.withLock { state in
             state.producers.abandonReading()

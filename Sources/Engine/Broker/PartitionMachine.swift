@@ -1,6 +1,6 @@
-// The state machine of a partition's group. Applying an entry moves the high watermark and notes who wrote it; the log
-// is the data. As a leader's it also says which batches of idempotent producers are in the log already, or on their way
-// into it. It must never let one in twice.
+// The state machine of a partition's group. The log is the data: applying an entry moves the high watermark and records
+// its producer. On the leader it also detects batches of idempotent producers that are already stored or proposed. It
+// must never admit such a batch twice.
 public import Cluster
 import Raft
 import Records
@@ -19,10 +19,10 @@ public final class PartitionMachine: StateMachine {
     /// Removals that the log held when it was opened, and that are not known to be committed.
     private var recordedTrims: [RecordedTrim]
 
-    /// Bytes of batches after which the table is written, so that a later start has no more than that to read.
+    /// The producer table is saved after this many bytes of batches, which bounds the log scan after a restart.
     static let bytesPerSave = 64 * 1024 * 1024
 
-    /// - Parameter trims: of the partition's log.
+    /// Creates a partition's state machine. `trims` are the prefix trims found when its log was opened.
     public init(partition: Partition, files: PartitionSnapshots, trims: [RecordedTrim] = []) {
         recordedTrims = trims
         self.partition = partition
@@ -31,19 +31,25 @@ public final class PartitionMachine: StateMachine {
         before = partition.highWatermark
     }
 
+    /// A partition's entries are record frames.
     public var frameKind: FrameKind { .records }
+    /// The index just before the log's first entry at startup.
     public var appliedAtStart: UInt64 { start }
+    /// Replay needs only the last entry, because the log is the data.
     public var replay: ReplayMode { .lastEntry }
+    /// The store that saves and transfers the producer table.
     public var snapshotStore: (any SnapshotStore)? { files }
 
     // MARK: before a batch is proposed
 
+    /// Writes the base offset and the leader epoch into a batch, and counts it as produced.
     public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
         RecordBatchView.stamp(
             &payload, baseOffset: Int64(baseOffset), leaderEpoch: Int32(truncatingIfNeeded: term & 0x7fff_ffff))
         partition.counters.countProduced(records: RecordBatchView.recordCount(of: payload), bytes: payload.count)
     }
 
+    /// Refuses a batch that is too large or malformed.
     public func validate(_ payload: [UInt8]) -> RequestError? {
         do throws(RequestError) {
             _ = try BrokerLimits.check(batch: payload)
@@ -53,17 +59,19 @@ public final class PartitionMachine: StateMachine {
         }
     }
 
-    /// Its commands are batches of records; what removes them has frames of another kind.
+    /// Always true: every command adds records. Prefix trims use another frame kind.
     public func grows(by payload: [UInt8]) -> Bool { true }
 
+    /// Reads the number of records from a batch's header.
     public func recordCount(of payload: [UInt8]) -> UInt32 {
         RecordBatchView.recordCount(of: payload)
     }
 
+    /// Checks an idempotent producer's batch for duplicates, sequence gaps and a stale epoch.
     public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
         let producer = payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
         guard producer.isIdempotent else { return .propose }
-        // What earlier leaders let into the log is all applied once an entry of this one is.
+        // Once an entry of this term is applied, so are all entries of earlier leaders.
         guard partition.appliedTerm == place.term else { return .wait }
         if proposed.term != place.term { proposed = ProposedBatches(term: place.term) }
         var known = proposed.history(of: producer.id)
@@ -87,6 +95,7 @@ public final class PartitionMachine: StateMachine {
         }
     }
 
+    /// Forgets the admitted batches from `index` on, which were not proposed after all.
     public func withdraw(from index: UInt64) {
         proposed.withdraw(from: index) { id in
             if case .known(let history) = partition.history(of: id) { history } else { nil }
@@ -95,12 +104,13 @@ public final class PartitionMachine: StateMachine {
 
     // MARK: once it is committed
 
+    /// Moves the high watermark past a batch and returns the batch's base offset.
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         let producer = entry.payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
         let isUnread = partition.append(entry.header, by: producer)
         if producer.isIdempotent {
             proposed.removeApplied(through: entry.index)
-            // Whoever leads next should not begin with reading.
+            // Load the table now, so that this replica is ready if it becomes the leader.
             if isUnread { files.readInBackground() }
         }
         bytesSinceSave += entry.payload.count
@@ -108,19 +118,21 @@ public final class PartitionMachine: StateMachine {
         return .success(entry.header.baseOffset)
     }
 
+    /// Moves past an entry that is not a batch, and applies it if it is a prefix trim.
     public func observe(_ entry: CommittedEntry) {
         advance(to: entry.header)
         guard entry.header.kind == .prefixTrim, let trim = PrefixTrim(payload: entry.payload) else { return }
         partition.discard(before: trim.offset)
     }
 
+    /// Moves to an entry without reading its payload.
     public func advance(to header: FrameHeader) {
         partition.advance(to: header)
         if !recordedTrims.isEmpty { carryOutTrims(through: header.index) }
     }
 
-    /// Carries out what was found in the log and is committed now, unless another leader's entry has taken its place.
-    /// If the log has been cut behind it, it begins no earlier than that.
+    /// Applies the trims found at startup that are now committed, unless another leader overwrote them. A trim whose
+    /// entry was compacted away is not needed: the log already starts after its offset.
     private func carryOutTrims(through index: UInt64) {
         for recorded in recordedTrims where recorded.index <= index {
             if partition.log.term(at: recorded.index) == recorded.term {
@@ -130,15 +142,19 @@ public final class PartitionMachine: StateMachine {
         recordedTrims.removeAll { $0.index <= index }
     }
 
+    /// Always false: consumers normally read from the leader.
     public var isReadOnFollowers: Bool { false }
 
+    /// The partition's first readable offset.
     public var startOffset: UInt64 { partition.logStartOffset }
 
-    /// All records or none: for a little room the leader would send a lot that does not fit.
+    /// Discards records only if `offset` covers all of them. If only a little space were freed, the leader would send
+    /// much more than fits.
     public func discard(before offset: UInt64) {
         if offset >= partition.highWatermark { partition.discard(before: offset) }
     }
 
+    /// Wakes waiting consumers, and saves the producer table when that is due.
     public func didApply(through index: UInt64) {
         if bytesSinceSave >= Self.bytesPerSave, files.saveInBackground() { bytesSinceSave = 0 }
         let now = partition.highWatermark
@@ -148,5 +164,6 @@ public final class PartitionMachine: StateMachine {
         }
     }
 
+    /// Wakes waiting consumers if the snapshot moved the high watermark.
     public func didInstallSnapshot(through index: UInt64) { didApply(through: index) }
 }

@@ -1,18 +1,18 @@
-// Bytes of record batches that this node has taken in and not answered. A node that takes in more than its disks and
-// its peers carry would hold all of it in memory and answer nobody in time; so what exceeds the budget waits its turn
-// in front of the log, in order, and what exceeds the queue is refused at once, as not written.
+// Limits the bytes of record batches in flight. Without a limit, a node that accepts more than its disks and peers can
+// handle would keep it all in memory and answer too late. Batches over the budget wait in a FIFO queue. When the queue
+// is full, a batch is refused at once and is not written.
 import Cluster
 import Synchronization
 
 /// The budget of one node. Safe to use from any thread.
 final class ProduceBudget: Sendable {
-    /// Bytes of batches on their way through log, quorum and answer. One batch may always be.
+    /// Bytes of batches that are proposed and not answered yet. A single batch is always admitted.
     static let bytesMax = 32 * 1024 * 1024
-    /// Bytes of batches that may wait for that.
+    /// Bytes of batches in the queue.
     static let waitingBytesMax = 128 * 1024 * 1024
-    /// Batches that may wait for that, however small they are.
+    /// Batches in the queue, however small.
     static let waitingMax = 65_536
-    /// How long one may wait, in nanoseconds.
+    /// How long a batch may stay in the queue, in nanoseconds.
     static let waitMax: UInt64 = 5_000_000_000
 
     private struct Waiting {
@@ -28,7 +28,7 @@ final class ProduceBudget: Sendable {
         private var waiting: [Waiting?] = []
         private var head = 0
         var waitingBytes = 0
-        /// Somebody lets waiting batches begin; what comes meanwhile must not pass them.
+        /// A thread is draining the queue. New batches must not overtake the queued ones.
         var isReleasing = false
 
         var waitingCount: Int { waiting.count - head }
@@ -42,7 +42,7 @@ final class ProduceBudget: Sendable {
             waiting.append(item)
         }
 
-        /// Takes out the oldest one if it is to be; amortised O(1).
+        /// Removes the oldest batch if it meets the condition; amortised O(1).
         mutating func removeFirst(where condition: (Waiting) -> Bool) -> Waiting? {
             guard head < waiting.count, let first = waiting[head], condition(first) else { return nil }
             waiting[head] = nil
@@ -94,8 +94,8 @@ final class ProduceBudget: Sendable {
         }
     }
 
-    /// A batch that had begun was answered. Lets others begin, unless that is going on already: one that is refused as
-    /// soon as it begins leaves inside this call.
+    /// Releases the bytes of an answered batch and drains the queue, unless a drain is running. Calls can nest: a batch
+    /// that is refused as soon as it begins leaves inside this call.
     func leave(bytes: Int) {
         let releases = state.withLock { state in
             state.bytes -= bytes

@@ -1,11 +1,11 @@
-// Removal of old records: by the topics' settings, in the background, and because somebody asks for it. Both are
-// entries of the partition's own log, which only its leader can write.
+// Removes old records, by a topic's retention settings or on request. Either way the partition's leader writes an entry
+// to the partition's own log.
 public import Cluster
 import SegmentedLog
 
 extension ReplicatedBroker {
-    /// Removes what is too old or too much, syncs what is due, and looks whether the disk has room. Returns at once; to
-    /// be called several times a second.
+    /// Starts retention, interval syncs and the disk space check when they are due. Returns at once. Call it several
+    /// times a second.
     /// - Parameters:
     ///   - now: nanoseconds of the clock that the broker was given.
     ///   - time: milliseconds since 1970.
@@ -15,6 +15,7 @@ extension ReplicatedBroker {
         intervalFlush.poll(now: now)
     }
 
+    /// Removes the records before an offset on all replicas, and completes with the new log start offset.
     public func deleteRecords(
         topic: String, partition number: UInt32, before offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void

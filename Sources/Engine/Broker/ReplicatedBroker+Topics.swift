@@ -1,8 +1,9 @@
-// Topics are made, changed and deleted by commands to the controller, which any node sends on to its leader.
+// Creates, changes and deletes topics through controller commands. Any node forwards them to the controller's leader.
 public import Cluster
 import Raft
 
 extension ReplicatedBroker {
+    /// Validates a new topic and asks the controller to create it.
     public func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -17,7 +18,7 @@ extension ReplicatedBroker {
         let command = ControllerCommand.topics(
             .create(
                 name: topic.name, partitions: topic.partitions, replicationFactor: factor, settings: settings))
-        // While older members can't read that, a plain topic is created as they do it.
+        // While older members can't read that command, a topic with default options uses the old command.
         let isPlain = topic.replicationFactor == 0 && settings == TopicSettings()
         let old = ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions)
         propose(command, olderForm: isPlain ? old.encoded : nil) { result in
@@ -49,11 +50,13 @@ extension ReplicatedBroker {
 }
 
 extension ReplicatedBroker: TopicAdministration {
+    /// Deletes a topic with all its records.
     public func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error = BrokerLimits.check(access: name) { return completion(.failure(error)) }
         find(name, completion) { [self] in propose(.topics(.delete(id: $0.id)), completion: completion) }
     }
 
+    /// Raises a topic's number of partitions to `count`.
     public func addPartitions(
         to name: String, count: UInt32, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -65,6 +68,7 @@ extension ReplicatedBroker: TopicAdministration {
         }
     }
 
+    /// Changes a topic's settings, and its replication factor unless that is 0.
     public func changeTopic(
         _ name: String, replicationFactor: UInt32, settings: [TopicSettings.Change],
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -76,6 +80,7 @@ extension ReplicatedBroker: TopicAdministration {
         }
     }
 
+    /// Assigns a partition to the named nodes, the preferred leader first. A dry run only validates the request.
     public func place(
         topic name: String, partition: UInt32, on nodes: [String], isDryRun: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -109,6 +114,7 @@ extension ReplicatedBroker: TopicAdministration {
         }
     }
 
+    /// Spreads replicas evenly over the voters and completes with the moves. A dry run only computes them.
     public func balance(
         isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void
     ) {
@@ -164,6 +170,6 @@ extension BrokerLimits {
 }
 
 extension TopicDescription {
-    /// Its partitions hold no records; it is described to those who name it.
+    /// Whether this is the consumer groups' topic. It holds no records and is described only when requested by name.
     public var isInternal: Bool { name == TopicRecord.consumerGroups }
 }

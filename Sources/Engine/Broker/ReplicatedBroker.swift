@@ -5,6 +5,7 @@ import Raft
 import Records
 import Synchronization
 
+/// The broker service of one node, with a Raft group for each partition.
 public final class ReplicatedBroker: BrokerService {
     let inbox: HostInbox
     let topics: TopicTable
@@ -19,15 +20,16 @@ public final class ReplicatedBroker: BrokerService {
     private let budget: ProduceBudget
     let retention: Retention
     let intervalFlush: IntervalFlush
+    /// The monitor of this node's free disk space.
     public let disk: DiskWatermark
     let producerIDs: ProducerIDs
-    /// This node has applied the controller's log up to something that was confirmed after its start, so its list of
-    /// topics is no older than that.
+    /// True once this node has caught up with the controller since startup, so its topic list is no older than that.
     private let hasCaughtUp = Atomic<Bool>(false)
 
     /// How long a reader waits to learn whether a topic exists, in nanoseconds.
     static let confirmationPatience = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
 
+    /// Creates the broker of a node. Disk reads run on `blocking`; `clock` returns monotonic nanoseconds.
     public init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
@@ -56,6 +58,7 @@ public final class ReplicatedBroker: BrokerService {
         }
     }
 
+    /// Appends one record batch without waiting for a leader.
     public func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
@@ -64,6 +67,7 @@ public final class ReplicatedBroker: BrokerService {
             topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: 0, completion: completion)
     }
 
+    /// Appends one record batch, waiting up to `waitMilliseconds` for a leader.
     public func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
@@ -111,8 +115,7 @@ public final class ReplicatedBroker: BrokerService {
     /// Refuses batches that have waited for their turn for too long. Called every few milliseconds.
     public func expireWaiting(now: UInt64) { budget.expire(now: now) }
 
-    /// Why a batch for this group need not be posted to the host; nil also when the host may still find a leader in
-    /// time.
+    /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.
     private func refusal(
         of group: GroupID, _ topic: String, _ partition: UInt32, _ byteCount: Int, patience: UInt64
     ) -> RequestError? {
@@ -133,7 +136,7 @@ public final class ReplicatedBroker: BrokerService {
         return .notLeader(leader: leader)
     }
 
-    /// Whom to ask about a partition that is not on this node; nil when it is, or should be.
+    /// The node to redirect to for a partition; nil if the partition is assigned to this node.
     private func holder(of partition: UInt32, in topic: TopicRecord?) -> MemberAddress? {
         guard let topic, !topic.isHeld(partition, by: member.id), let group = topic.group(of: partition) else {
             return nil
@@ -141,6 +144,7 @@ public final class ReplicatedBroker: BrokerService {
         return leader(of: group) ?? members.address(of: topic.partitions[Int(partition)].replicas.first)
     }
 
+    /// Reads committed batches on the leader, waiting up to `waitMilliseconds` at the end of the log.
     public func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
@@ -150,6 +154,7 @@ public final class ReplicatedBroker: BrokerService {
             from: .leader, completion: completion)
     }
 
+    /// Reads committed batches; `replica` says whether a follower may answer.
     public func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
@@ -191,6 +196,7 @@ public final class ReplicatedBroker: BrokerService {
         read()
     }
 
+    /// Returns the readable offsets of a partition that this node leads.
     public func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
@@ -198,6 +204,7 @@ public final class ReplicatedBroker: BrokerService {
         offsets(topic: topic, partition: partition, from: .leader, completion: completion)
     }
 
+    /// Returns the readable offsets of a partition; `replica` says whether a follower may answer.
     public func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
@@ -215,6 +222,7 @@ public final class ReplicatedBroker: BrokerService {
         }
     }
 
+    /// Returns the cluster's metadata, after catching up with the controller if topics may be missing.
     public func describe(
         topics names: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
@@ -226,6 +234,7 @@ public final class ReplicatedBroker: BrokerService {
         }
     }
 
+    /// Returns this node's current metadata without waiting.
     public func describe() -> ClusterDescription {
         let topics = topics.records.map { record in
             TopicDescription(
@@ -241,7 +250,7 @@ public final class ReplicatedBroker: BrokerService {
     private func describe(_ number: UInt32, of topic: TopicRecord) -> PartitionDescription {
         let record = topic.partitions[Int(number)]
         let (local, status) = (topics.partition(record.group), statuses.status(of: record.group))
-        // A leader that can't serve yet is none: its high watermark is still that of a follower.
+        // Don't report a leader that can't serve yet: its high watermark may be stale.
         let isNew = status.map { $0.role == .leader && !topic.isInternal && local?.appliedTerm != $0.term } ?? false
         let all = members.current
         let replicas = topic.isEverywhere ? all.members.map(\.member.id) : record.replicas
@@ -254,9 +263,8 @@ public final class ReplicatedBroker: BrokerService {
 
     private func leader(of group: GroupID) -> MemberAddress? { members.address(of: statuses.leader(of: group)) }
 
-    /// Finds the group of a partition and goes on with it. A topic that this node does not know is unknown only when
-    /// the node has applied all that the controller had committed at this moment: it may have just started, or the
-    /// topic may have been created on another node an instant ago.
+    /// Passes a partition's group to `found`. Catches up with the controller before it reports an unknown topic: this
+    /// node may have just started, or another node may have just created the topic.
     func locate<Value: Sendable>(
         _ topic: String, _ partition: UInt32, patience: UInt64,
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
@@ -309,8 +317,8 @@ public final class ReplicatedBroker: BrokerService {
         inbox.post(.read(.controller, read))
     }
 
-    /// A partition that this node can answer for. A leader has applied an entry of its own leadership, so that its high
-    /// watermark is the true one; another replica has applied something, and what lies at the asked offset.
+    /// Returns the partition if this node may serve the read. A leader must have applied an entry of its own term, so
+    /// that its high watermark is current. A follower must have applied an entry and reached `offset`.
     func readable(
         _ group: GroupID, _ topic: String, _ number: UInt32, from replica: ReadReplica, offset: UInt64 = 0
     ) throws(RequestError) -> Partition {
@@ -337,10 +345,10 @@ public final class ReplicatedBroker: BrokerService {
 }
 
 extension BrokerLimits {
-    /// What every batch must pass before it is proposed, wherever it comes from.
-    /// - Returns: its number of records.
-    /// - Throws: `batchTooLarge`; `corruptBatch` when bytes were lost or changed on their way; `invalidRecord` when
-    ///   they say what a producer must not say.
+    /// Validates a record batch. Every batch must pass this check before it is proposed.
+    /// - Returns: the number of records.
+    /// - Throws: `batchTooLarge`; `corruptBatch` if bytes were lost or changed in transit; `invalidRecord` if the batch
+    ///   is intact but its content is not allowed.
     public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 {
         guard batch.count <= batchBytesMax else {
             throw .invalid(

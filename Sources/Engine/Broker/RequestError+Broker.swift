@@ -4,14 +4,19 @@ public import Cluster
 extension RequestError.Invalid {
     /// There is no such topic, or no such partition of it.
     public static let unknownTopic = Self(rawValue: 19)
+    /// The topic name is malformed or reserved.
     public static let invalidTopicName = Self(rawValue: 20)
+    /// A topic with this name already exists.
     public static let topicExists = Self(rawValue: 21)
+    /// The number of partitions is out of range.
     public static let invalidPartitions = Self(rawValue: 22)
+    /// The batch exceeds the broker's or the topic's size limit.
     public static let batchTooLarge = Self(rawValue: 24)
+    /// The offset is below the log start offset or above the high watermark.
     public static let offsetOutOfRange = Self(rawValue: 25)
-    /// A batch that came as it was sent, and can't be stored: its records contradict its header, for example.
+    /// The batch arrived intact but is invalid, for example because its records contradict its header.
     public static let invalidRecord = Self(rawValue: 31)
-    /// The cluster holds as many partitions as its nodes have descriptors for.
+    /// The request exceeds the cluster's partition limit or a node's file descriptor budget.
     public static let tooManyPartitions = Self(rawValue: 32)
     /// More replicas than there are voters, or none.
     public static let invalidReplicationFactor = Self(rawValue: 33)
@@ -19,7 +24,7 @@ extension RequestError.Invalid {
     public static let invalidSetting = Self(rawValue: 34)
     /// Another instance of an idempotent producer has begun since; this one must stop.
     public static let staleProducerEpoch = Self(rawValue: 35)
-    /// An idempotent producer's batch came before one that it wrote earlier.
+    /// An idempotent producer's batch leaves a gap in its sequence numbers.
     public static let outOfOrderSequence = Self(rawValue: 36)
     /// An idempotent producer's batch is in the log already, and too old to tell where.
     public static let duplicateSequence = Self(rawValue: 37)

@@ -1,20 +1,20 @@
-// Snapshots of a state that is one small file beside its group's log: a partition's table of producers, the
-// controller's state. Names the places in the log's folder, and brings a received snapshot to its place so that a crash
-// at any step leaves either the old state and log or the new ones. It knows nothing of what is in the file. Blocks.
+// Snapshots that consist of one small file beside the log: a partition's producer table or the controller's state. A
+// crash at any step of an installation leaves either the old state and log or the new ones. The file's content is
+// opaque here. All methods block.
 public import Cluster
 public import FileIO
 import Raft
 import SegmentedLog
 
-/// In the folder of the log: the state's file, `incoming` received files, `checkpoint-<n>` files on their way out.
+/// The snapshot files in a log's folder: the state file, `incoming` for received files and `checkpoint-<n>` for files
+/// being sent.
 ///
-/// A received snapshot is put in place in this order: the manifest is written to `install`, which decides it; then the
-/// state, the members and the log's beginning follow, and the manifest goes. Whoever finds it when a node starts
-/// finishes the rest.
+/// An installation first writes the manifest to `install`; this is its commit point. It then replaces the state, the
+/// membership and the log, and deletes the manifest. A node that finds the manifest at startup repeats these steps.
 public struct SnapshotFolder: Sendable {
-    /// Of the log.
+    /// The log's folder.
     let path: String
-    /// Of the state's file, here as in checkpoints and among received files.
+    /// The state file's name, also in checkpoints and in `incoming`.
     let fileName: String
     let fileSystem: any FileSystem
 
@@ -53,8 +53,7 @@ public struct SnapshotFolder: Sendable {
         }
     }
 
-    /// Decides that a received snapshot takes the place of state and log. ``finish(_:with:log:membershipFile:)`` comes
-    /// next.
+    /// Commits to installing a received snapshot. Call ``finish(_:with:log:membershipFile:)`` next.
     func decide(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         do throws(FileIOError) {
             try fileSystem.replaceFile(Self.marker(path), with: manifest.fileBytes)
@@ -63,7 +62,7 @@ public struct SnapshotFolder: Sendable {
         }
     }
 
-    /// Brings a snapshot to its place whose manifest is written. May be repeated.
+    /// Installs a snapshot whose manifest is written. May be repeated.
     /// - Parameter bytes: the received state.
     func finish(
         _ manifest: SnapshotManifest, with bytes: [UInt8], log: SegmentedLog, membershipFile: MembershipFile
@@ -72,7 +71,7 @@ public struct SnapshotFolder: Sendable {
         do {
             try fileSystem.replaceFile(file, with: bytes)
             try membershipFile.store(index: point.index, membership: manifest.membership)
-            // Done before a crash, perhaps: nothing was appended since, for the manifest goes first.
+            // The reset may have happened before a crash. Nothing is appended until the manifest is deleted.
             if log.firstIndex != point.index + 1 || log.term(at: point.index) != point.term {
                 try log.reset(to: point.index, term: point.term, nextOffset: manifest.nextOffset)
             }
@@ -88,8 +87,8 @@ public struct SnapshotFolder: Sendable {
     /// opened.
     /// - Returns: a snapshot whose installation was interrupted and has to be finished: by
     ///   ``PartitionSnapshots/finishInstall(_:of:log:membershipFile:fileSystem:)`` or
-    ///   ``ControllerSnapshots/finishInstall(_:log:membershipFile:fileSystem:)``. What the opening of the log found is
-    ///   history then.
+    ///   ``ControllerSnapshots/finishInstall(_:log:membershipFile:fileSystem:)``. The log's recovery result is obsolete
+    ///   after that.
     public static func recover(
         _ folder: String, fileSystem: any FileSystem
     ) throws(SnapshotFailure) -> SnapshotManifest? {

@@ -1,13 +1,16 @@
-// Changes of topics after their creation, as front ends see them. All but the removal of
-// records are commands to the controller; any node takes the request.
+// The front ends' interface for changing existing topics. Except for deleting records, each change is a controller
+// command that any node accepts.
 public import Cluster
 
-/// One replica's way from one node to another.
+/// A change of the nodes that hold a partition.
 public struct ReplicaMove: Hashable, Sendable {
+    /// The topic's name.
     public var topic: String
+    /// The partition's number.
     public var partition: UInt32
-    /// Names of nodes, the preferred leader first.
+    /// The node names before the move, the preferred leader first.
     public var before: [String]
+    /// The node names after the move, the preferred leader first.
     public var after: [String]
 }
 
@@ -16,8 +19,7 @@ public protocol TopicAdministration: AnyObject, Sendable {
     /// Deletes a topic with all its records.
     func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
-    /// Gives a topic more partitions. Keys may land in other partitions from then on.
-    /// - Parameter count: of all its partitions; more than it has.
+    /// Raises a topic's number of partitions to `count`. Keys may map to other partitions from then on.
     func addPartitions(
         to name: String, count: UInt32, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
@@ -26,21 +28,22 @@ public protocol TopicAdministration: AnyObject, Sendable {
         _ name: String, replicationFactor: UInt32, settings: [TopicSettings.Change],
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
-    /// Removes a partition's records in front of an offset, on all replicas. Only the partition's leader takes this.
-    /// - Parameter offset: at most the high watermark, which removes all.
-    /// - Returns: the first offset that is left.
+    /// Removes a partition's records before an offset, on all replicas. Only the leader accepts the request.
+    ///
+    /// `offset` is at most the high watermark, which removes all records. Completes with the new log start offset.
     func deleteRecords(
         topic: String, partition: UInt32, before offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
-    /// Gives a partition to the nodes of these names, the preferred leader first. They fill up in the background.
-    /// - Parameter isDryRun: only says whether that can be done.
+    /// Assigns a partition to the named nodes, the preferred leader first.
+    ///
+    /// New replicas catch up in the background. A dry run only validates the request.
     func place(
         topic: String, partition: UInt32, on nodes: [String], isDryRun: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
     /// Spreads all replicas evenly over the voters; they move in the background.
-    /// - Parameter isDryRun: only says what would move.
-    /// - Returns: the partitions that change, by topic and number.
+    ///
+    /// Completes with the changed partitions, sorted by topic and number. A dry run only computes them.
     func balance(isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void)
 }

@@ -10,26 +10,29 @@ public final class TopicTable: Sendable {
         var partitions: [GroupID: Partition] = [:]
         /// The same, sorted by group.
         var sorted: [Partition] = []
-        /// By topic; the later ones share one.
+        /// By topic name. Topics beyond ``countedTopicsMax`` use `sharedCounters`.
         var counters: [String: TopicCounters] = [:]
-        /// Topics with one of their own.
+        /// The number of topics with their own counters.
         var countedTopics = 0
     }
     private let content = Mutex(Content())
-    /// Of the topics beyond ``countedTopicsMax``.
+    /// Shared by the topics beyond ``countedTopicsMax``.
     private let sharedCounters = TopicCounters()
     /// What was removed from the partitions that this node leads.
     public let removals = RemovalCounters()
 
-    /// Topics with counters of their own, the first ones that this node knows; the others are counted together.
+    /// The maximum number of topics with their own counters. Later topics are counted together.
     public static let countedTopicsMax = 100
 
+    /// Creates an empty table.
     public init() {}
 
+    /// Returns the topic with this name, if any.
     public func record(_ name: String) -> TopicRecord? {
         content.withLock { $0.topics[name] }
     }
 
+    /// Returns the topic with this id, if any.
     public func record(id: UInt64) -> TopicRecord? {
         content.withLock { content in content.names[id].flatMap { content.topics[$0] } }
     }
@@ -42,6 +45,7 @@ public final class TopicTable: Sendable {
         content.withLock { $0.topics.values.sorted { $0.name < $1.name } }
     }
 
+    /// Returns a group's partition if it is open on this node.
     public func partition(_ group: GroupID) -> Partition? {
         content.withLock { $0.partitions[group] }
     }
@@ -51,10 +55,10 @@ public final class TopicTable: Sendable {
         content.withLock { $0.sorted }
     }
 
-    /// Wakes the consumers of all partitions whose time is over.
+    /// Wakes all consumers whose deadline has passed.
     /// - Parameter now: on the clock of their deadlines.
     public func expireWaiting(now: UInt64) {
-        // Of thousands of quiet partitions none is looked at.
+        // Avoids visiting thousands of idle partitions when no consumer waits.
         func isAwaited(_ counters: TopicCounters) -> Bool { counters.awaitedPartitions.load(ordering: .relaxed) > 0 }
         guard isAwaited(sharedCounters) || content.withLock({ $0.counters.values.contains(where: isAwaited) }) else {
             return
@@ -83,19 +87,19 @@ public final class TopicTable: Sendable {
         }
     }
 
-    /// Where the traffic of a topic is counted. To be asked for once, when a partition is opened.
+    /// Returns a topic's traffic counters. Call it once, when a partition is opened.
     public func counters(of topic: String) -> TopicCounters {
         content.withLock { $0.counters[topic] } ?? sharedCounters
     }
 
-    /// All counters with the topics that they belong to, sorted by name; nil stands last, for those that share them.
+    /// All counters, sorted by topic name. The shared counters come last, with a nil name.
     var counted: [(name: String?, counters: TopicCounters)] {
         let all = content.withLock { $0.counters }
         let own = all.filter { $0.value !== sharedCounters }.sorted { $0.key < $1.key }
         return own.map { (name: $0.key, counters: $0.value) } + [(name: nil, counters: sharedCounters)]
     }
 
-    /// The partition is on this node no more; whoever waits for more records of it is woken.
+    /// Removes a local partition and wakes its waiting consumers.
     public func removePartition(_ group: GroupID) {
         let removed = content.withLock { content in
             content.sorted.removeAll { $0.group == group }
@@ -104,6 +108,7 @@ public final class TopicTable: Sendable {
         removed?.expire(now: .max)
     }
 
+    /// Adds or replaces a local partition.
     public func insert(_ partition: Partition) {
         content.withLock { content in
             content.partitions[partition.group] = partition

@@ -1,22 +1,26 @@
-// Where work that may block on a disk runs, so that the host's thread and the cooperative pool never do.
+// Runs tasks that may block on a disk, so that the host's thread and the cooperative pool never block.
 
 /// Runs closures on threads that may block. Bounded in threads; the order between closures is not kept.
 public protocol BlockingExecutor: AnyObject, Sendable {
+    /// Schedules a closure on a thread that may block.
     func run(_ work: @escaping @Sendable () -> Void)
 
-    /// As ``run(_:)``, unless too much waits already: then `work` is not run and the answer is false.
+    /// Schedules a closure like ``run(_:)``, or returns false without running it if the queue is full.
     func offer(_ work: @escaping @Sendable () -> Void) -> Bool
 
-    /// Calls `body` with each number below `count` and returns when all calls have. Several may run at once, so that
-    /// their waits for the disk overlap. For closures that ``run(_:)`` was given.
+    /// Calls `body` with each number below `count` and waits for all calls.
+    ///
+    /// Calls may run concurrently, so that their disk waits overlap. Use it inside a closure passed to ``run(_:)``.
     func forEach(_ count: Int, _ body: @escaping @Sendable (Int) -> Void)
 }
 
 extension BlockingExecutor {
+    /// By default, makes the calls one after another on the calling thread.
     public func forEach(_ count: Int, _ body: @escaping @Sendable (Int) -> Void) {
         for number in 0..<count { body(number) }
     }
 
+    /// By default, accepts every closure.
     public func offer(_ work: @escaping @Sendable () -> Void) -> Bool {
         run(work)
         return true
@@ -24,6 +28,6 @@ extension BlockingExecutor {
 }
 
 extension RequestError {
-    /// What a request is answered that ``BlockingExecutor/offer(_:)`` did not take.
+    /// The error for a request that ``BlockingExecutor/offer(_:)`` refused.
     public static let tooManyReads = RequestError.unavailable("too many reads wait for this node's disk; slow down")
 }

@@ -1,14 +1,17 @@
-// What a node tells its operator though no request was waiting for it: a damaged log, a failed checkpoint, an election,
-// a batch that can't be decoded. The engine has no clock and no log; it reports here, the total of each kind is
-// counted, and the server behind the handler writes the log, rate-limited. Reporting must never block or fail.
+// Events for the operator that belong to no request: a damaged log, a failed checkpoint, an election, an undecodable
+// batch. The engine has no clock and no logger. It counts events by kind here, and the server's handler logs them with
+// a rate limit. Reporting must never block or fail.
 import Synchronization
 
 /// Counts diagnostics by kind and passes them on. Safe from every thread.
 public final class Diagnostics: Sendable {
     /// How much a kind matters to an operator.
     public enum Severity: Sendable {
+        /// The event is informational.
         case notice
+        /// An operation failed or stalled, but the node continues.
         case warning
+        /// The service is impaired and may need an operator.
         case error
     }
 
@@ -42,23 +45,23 @@ public final class Diagnostics: Sendable {
         case maintenanceStalled = "maintenance_stalled"
         /// A group has another leader, or none.
         case leaderChanged = "leader_changed"
-        /// Too few voters are heard to elect a leader or to commit anything.
+        /// Too few voters are reachable to elect a leader or to commit.
         case quorumLost = "quorum_lost"
-        /// A majority of the voters is heard again.
+        /// A majority of the voters is reachable again.
         case quorumFound = "quorum_found"
-        /// The node's disk is nearly full: nothing new is taken.
+        /// The disk is nearly full: the node refuses commands that store data.
         case diskLow = "disk_low"
-        /// Even less is left: as a follower the node takes no entries either.
+        /// The disk is so full that the node also drops such entries as a follower.
         case diskFull = "disk_full"
         /// There is room on the disk again.
         case diskHasRoom = "disk_has_room"
-        /// The process stood still for longer than a few ticks.
+        /// The process was paused for longer than a few ticks.
         case processPaused = "process_paused"
-        /// One operation on the log's disk takes so long that this node gives up what it leads.
+        /// An operation on the log's disk takes so long that this node resigns its leaderships.
         case storageStalled = "storage_stalled"
         /// A write of log entries with its sync took long.
         case slowSync = "slow_sync"
-        /// Every member can read more than before, and what is new may be used.
+        /// The cluster's feature level rose, so newer commands may be used.
         case featureLevelRaised = "feature_level_raised"
 
         /// How much this kind matters.
@@ -82,8 +85,8 @@ public final class Diagnostics: Sendable {
     private let counters: [Counter]
     private let handler: @Sendable (Kind, () -> String) -> Void
 
-    /// - Parameter handler: called from any thread with the kind and a closure that makes the sentence; it must not
-    ///   block.
+    /// Creates diagnostics with all counts at zero.
+    /// - Parameter handler: receives the kind and a closure that builds the message, on any thread. It must not block.
     public init(handler: @escaping @Sendable (Kind, () -> String) -> Void = { _, _ in }) {
         counters = Kind.allCases.map { _ in Counter() }
         self.handler = handler

@@ -4,9 +4,13 @@ public import Raft
 /// A Raft group of the node. Fixed numbers for the two that always exist; topics' partitions count up from
 /// `firstPartition`.
 public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    /// The group's number.
     public var rawValue: UInt64
+    /// Creates an id from a group's number.
     public init(rawValue: UInt64) { self.rawValue = rawValue }
+    /// Orders groups by number.
     public static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
+    /// The group's name: `controller`, `keyvalue` or `partition-N`.
     public var description: String {
         switch self {
         case .controller: "controller"
@@ -15,7 +19,7 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
         }
     }
 
-    /// The reverse of `description`.
+    /// Parses the format of `description`; nil for any other text.
     public init?(parsing text: String) {
         switch text {
         case "controller": self = .controller
@@ -26,28 +30,29 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
         }
     }
 
-    /// Topics, placement, members.
+    /// The group that stores topics, placement and members.
     public static let controller = GroupID(rawValue: 0)
     /// The key-value store.
     public static let keyValue = GroupID(rawValue: 1)
     /// The first topic partition's group; the controller hands out the numbers.
     public static let firstPartition = GroupID(rawValue: 16)
-    /// No group: nodes measure the way to each other under this number.
+    /// A reserved id for the echoes that measure round-trip times.
     static let echo = GroupID(rawValue: .max)
 }
 
 /// One node of the cluster, as the stored membership names it.
 public struct Member: Hashable, Sendable {
-    /// Of a founder: derived from `name`, see ``nodeID(for:)``. Of a later member: see
-    /// ``joining(name:incarnation:address:)``.
+    /// The member's Raft id. See ``nodeID(for:)`` for founders and ``joining(name:incarnation:address:)`` for later
+    /// members.
     public var id: NodeID
-    /// As given with `--id`.
+    /// The node's name, as given with `--id`.
     public var name: String
-    /// Made when the data folder was; a wiped node has another one.
+    /// The identity of the node's data folder. A wiped node gets a new one.
     public var incarnation: String
     /// host:port of the gRPC listener.
     public var address: String
 
+    /// Creates a founding member, whose id is derived from its name.
     public init(name: String, incarnation: String, address: String) {
         self.id = Member.nodeID(for: name)
         self.name = name
@@ -55,6 +60,7 @@ public struct Member: Hashable, Sendable {
         self.address = address
     }
 
+    /// Creates a member with a known id.
     public init(id: NodeID, name: String, incarnation: String, address: String) {
         self.id = id
         self.name = name
@@ -62,14 +68,16 @@ public struct Member: Hashable, Sendable {
         self.address = address
     }
 
-    /// A node that asks to be added to a cluster that has formed. Its number comes from its data folder too: a wiped
-    /// node that comes back under its name is another member to Raft, which must not take it for one that kept its
-    /// votes.
+    /// Creates a member that joins an existing cluster.
+    ///
+    /// Its id also depends on the incarnation. A wiped node has forgotten its votes, so Raft must treat it as a new
+    /// member even under its old name.
     public static func joining(name: String, incarnation: String, address: String) -> Member {
         Member(
             id: nodeID(for: "\(name)\u{0}\(incarnation)"), name: name, incarnation: incarnation, address: address)
     }
 
+    /// The member's name and address, for redirecting clients.
     public var memberAddress: MemberAddress { MemberAddress(name: name, address: address) }
 
     /// The number by which Raft knows a name: FNV-1a, 64 bits, never 0. Two names of one cluster that collide are
@@ -95,6 +103,6 @@ public enum PeerLane: UInt8, Hashable, Sendable, CaseIterable {
     case control
     /// Entries and forwarded proposals.
     case bulk
-    /// Files of snapshots, and what is said about them.
+    /// Snapshot chunks and the messages that control their transfer.
     case snapshot
 }

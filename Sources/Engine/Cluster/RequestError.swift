@@ -1,5 +1,5 @@
-// Why a client's request failed, in the only distinction that lets a client act rightly: certainly not applied (safe to
-// retry), unknown (may have been applied), or wrong in itself (never retry).
+// Request errors, classified by what the client may do next: not applied (safe to retry), unknown (may have been
+// applied), or invalid (never retry).
 
 /// A failed client request.
 public enum RequestError: Error, Hashable, Sendable {
@@ -17,13 +17,14 @@ public enum RequestError: Error, Hashable, Sendable {
     /// What is wrong with a request. Each module names its own kinds; their numbers travel between nodes and never
     /// change (Docs/Formats/peer-messages.md).
     public struct Invalid: RawRepresentable, Hashable, Sendable {
-        /// 16 and above; smaller numbers are the other cases of ``RequestError``.
+        /// The wire code, 16 or above. Smaller codes belong to the other cases of ``RequestError``.
         public let rawValue: UInt8
+        /// Creates a kind from its wire code.
         public init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// A command, or a value in it, is larger than the log takes.
         public static let valueTooLong = Invalid(rawValue: 18)
-        /// Bytes that can't be read as what they should be.
+        /// The request's bytes can't be decoded.
         public static let corruptBatch = Invalid(rawValue: 23)
         /// A change of the members that the cluster can't make.
         public static let membership = Invalid(rawValue: 30)
@@ -38,6 +39,7 @@ public struct MemberAddress: Hashable, Sendable {
     public var name: String
     /// host:port of its gRPC listener.
     public var address: String
+    /// Pairs a member's name with its address.
     public init(name: String, address: String) {
         self.name = name
         self.address = address
@@ -45,6 +47,7 @@ public struct MemberAddress: Hashable, Sendable {
 }
 
 extension RequestError: CustomStringConvertible {
+    /// The error message for the client.
     public var description: String {
         switch self {
         case .notLeader(let leader?): "this node does not lead; ask \(leader.name) at \(leader.address)"

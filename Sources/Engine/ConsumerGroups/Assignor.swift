@@ -9,13 +9,13 @@ public enum Assignor: String, Hashable, Sendable, CaseIterable {
     case range
 }
 
-/// One division to make: topics by number, members by number.
+/// The input of an assignor. Topics and members are array indexes.
 struct AssignmentTask {
     /// Sorted by id, without duplicates.
     let topics: [TopicLayout]
     /// For every topic its subscribers, in ascending order.
     let subscribers: [[Int]]
-    /// What each member had to own until now.
+    /// Each member's previous target assignment.
     let previous: [PartitionSet]
 
     func assign(_ assignor: Assignor) -> [PartitionSet] {
@@ -46,8 +46,8 @@ struct AssignmentTask {
     }
 }
 
-/// The uniform assignor: keeps what it can, fills up the members that have least, then moves partitions from those that
-/// have most while that makes the division more even.
+/// The uniform assignor. It keeps previous owners, gives unowned partitions to the least loaded members, then moves
+/// partitions from the most loaded members while that improves the balance.
 private struct UniformDivision {
     private let task: AssignmentTask
     /// The owner of every partition of every topic; -1 for none.
@@ -56,7 +56,7 @@ private struct UniformDivision {
     /// Topics that few members can take come first, because there is less choice for them.
     private let order: [Int]
 
-    /// Few passes are enough when all members subscribe to the same topics; more even out chains of different ones.
+    /// A few passes suffice when all subscriptions are equal. Chains of overlapping subscriptions need more.
     private static let passesMax = 100
 
     init(_ task: AssignmentTask) {
@@ -83,7 +83,7 @@ private struct UniformDivision {
     }
 
     private mutating func keepPrevious() {
-        // Walks topics and each member's old partitions side by side: both are sorted by topic id.
+        // A member's old partitions are sorted by topic id, so each topic is looked up once per member.
         let numbers = Dictionary(uniqueKeysWithValues: task.topics.enumerated().map { ($1.id, $0) })
         for (member, previous) in task.previous.enumerated() {
             var last: (id: UInt64, topic: Int?)?
@@ -105,7 +105,7 @@ private struct UniformDivision {
         }
     }
 
-    /// Gives every partition without an owner to the subscriber that has least.
+    /// Gives each unowned partition to the least loaded subscriber.
     private mutating func fill(_ topic: Int) {
         guard !task.subscribers[topic].isEmpty, owners[topic].contains(-1) else { return }
         var poorest = LoadHeap(task.subscribers[topic].map { ($0, loads[$0]) })
@@ -117,9 +117,8 @@ private struct UniformDivision {
         }
     }
 
-    /// Moves partitions of one topic from its owners that have most to its subscribers that have least. A heap may hold
-    /// a member's load of a moment ago; it is looked at again when it comes up, and the next pass begins with new
-    /// heaps.
+    /// Moves partitions of one topic from its most loaded owners to its least loaded subscribers. A heap entry may be
+    /// stale; it is refreshed when popped, and each pass builds new heaps.
     private mutating func balance(_ topic: Int) -> Bool {
         var held = [[Int]](repeating: [], count: loads.count)
         for (partition, owner) in owners[topic].enumerated() where owner >= 0 { held[owner].append(partition) }

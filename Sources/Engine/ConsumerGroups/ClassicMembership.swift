@@ -1,5 +1,5 @@
-// The members of a classic group, after Kafka's JoinGroup and SyncGroup: everybody joins, the leader divides the work,
-// everybody gets a part. Which phase the group is in is replicated, so another coordinator can go on from there.
+// The members of a classic group (Kafka's JoinGroup and SyncGroup): all members join, the leader assigns partitions,
+// and each member fetches its assignment. The phase is replicated, so another coordinator can continue a rebalance.
 import Base
 
 struct ClassicMember: Hashable, Sendable {
@@ -13,7 +13,7 @@ struct ClassicMember: Hashable, Sendable {
     fileprivate(set) var assignment: [UInt8]
     fileprivate(set) var progress: Progress
 
-    /// How far it has come since the present rebalance began.
+    /// The member's progress in the current rebalance.
     enum Progress: UInt8 {
         /// It has to join again.
         case missing
@@ -33,7 +33,7 @@ struct ClassicMembership: Hashable, Sendable {
     private(set) var phase = Phase.empty
     /// When the group stops waiting: for members that join again, or for those that ask for their assignments.
     private(set) var deadline: UInt64?
-    /// A group that was empty waits for more members until the deadline, which each newcomer moves, at most up to here.
+    /// The latest end of the initial rebalance delay. Each new member extends `deadline`, but not beyond this time.
     private var gatheringEnd: UInt64?
     private(set) var protocolType = ""
     private(set) var protocolName = ""
@@ -79,14 +79,14 @@ struct ClassicMembership: Hashable, Sendable {
             completeJoinIfAllAreHere(time: join.time)
         // The leader has been told the members' ids already.
         case .completing: if !isSame || isRestart { prepare(joined: member.id, time: join.time) }
-        // A static member that was restarted goes on with what it had. A leader that joins again wants a new division.
+        // A restarted static member keeps its assignment. A leader that rejoins asks for a rebalance.
         case .stable:
             let goesOn = isRestart ? chosenProtocol == protocolName : isSame && !wasLeader
             if !goesOn { prepare(joined: member.id, time: join.time) }
         }
     }
 
-    /// The member that joins again, or whose place a static member's new process takes; nil for a new member.
+    /// The existing member that this join replaces, by member id or instance id; nil for a new member.
     private func predecessor(of join: ClassicJoin) throws(GroupError) -> ClassicMember? {
         let holder = join.instanceID.flatMap { self.holder(of: $0) }
         if join.isNew, let holder { return holder }
@@ -136,7 +136,7 @@ struct ClassicMembership: Hashable, Sendable {
         remove([member.id], time: leave.time)
     }
 
-    /// Removes the members that are there; the others join again.
+    /// Removes the given members, if present. The others must rejoin.
     @discardableResult
     mutating func remove(_ ids: [String], time: UInt64) -> Bool {
         let gone = ids.filter { members.removeValue(forKey: $0) != nil }
@@ -158,7 +158,7 @@ struct ClassicMembership: Hashable, Sendable {
         switch phase {
         case .preparing: completeJoin(time: time)
         case .completing, .stable:
-            // Whoever never asks for its assignment would keep others from reading it.
+            // Nobody would read the partitions of a member that never syncs.
             self.deadline = nil
             remove(members.values.filter { $0.progress == .joined }.map(\.id).sorted(), time: time)
         case .empty: self.deadline = nil
@@ -203,7 +203,7 @@ struct ClassicMembership: Hashable, Sendable {
 
     // MARK: Protocols
 
-    /// The names that all members but one offer; nil when there are no others.
+    /// The protocol names that all members except `old` offer; nil if there are no others.
     private func commonProtocols(without old: ClassicMember?) -> Set<String>? {
         members.values.reduce(nil as Set<String>?) { common, member in
             if member.id == old?.id { return common }
@@ -242,7 +242,7 @@ struct ClassicMembership: Hashable, Sendable {
         members.values.first { $0.instanceID == instance }
     }
 
-    /// The member, if it speaks of the present generation.
+    /// Returns the member if its request carries the current generation.
     func member(
         _ id: String, instance: String?, generation: Int32, group: String
     ) throws(GroupError) -> ClassicMember {

@@ -16,11 +16,11 @@ struct ConsumerMember: Hashable, Sendable {
     private(set) var epoch: Int32 = 0
     /// The epoch before, which a member still names when an answer was lost.
     private(set) var previousEpoch: Int32 = 0
-    /// What the member may read.
+    /// The partitions that the member may read.
     private(set) var assigned = PartitionSet()
-    /// What the member was told to give up and has not reported as given up.
+    /// The partitions that the member must give up and has not reported as released.
     private(set) var revoking = PartitionSet()
-    /// What the member shall own in the end.
+    /// The member's target assignment.
     var target = PartitionSet()
     /// When the member is removed because it still has not given up `revoking`.
     private(set) var revocationDeadline: UInt64?
@@ -42,7 +42,7 @@ struct ConsumerMember: Hashable, Sendable {
         return place < subscribed.count && subscribed[place] == topic
     }
 
-    /// Takes over what the heartbeat says about the client and its wishes.
+    /// Returns the member with the heartbeat's client details, time-outs, subscription and assignor.
     func adopting(_ heartbeat: GroupHeartbeat) throws(GroupError) -> Self {
         var member = self
         member.id = heartbeat.memberID
@@ -93,14 +93,14 @@ struct ConsumerMember: Hashable, Sendable {
         return next
     }
 
-    /// The member is a new process, which owns nothing yet; it may go on with what the old one had.
+    /// A restarted member rejoins. It has nothing to revoke and keeps its assignment.
     mutating func comeBack() {
         isAway = false
         revoking = PartitionSet()
         revocationDeadline = nil
     }
 
-    /// The member's process is gone for a moment: only what it shall have again stays reserved.
+    /// A static member leaves temporarily. Only the partitions in its target stay reserved.
     mutating func goAway() {
         isAway = true
         revoking = PartitionSet()

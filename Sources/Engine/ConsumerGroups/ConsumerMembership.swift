@@ -14,7 +14,7 @@ struct ConsumerMembership: Hashable, Sendable {
 
     init(epoch: Int32 = 0) { self.epoch = epoch }
 
-    /// When the first member's time to give partitions up ends.
+    /// The earliest revocation deadline.
     var deadline: UInt64? { members.values.compactMap(\.revocationDeadline).min() }
 
     var isReconciled: Bool { members.values.allSatisfy { $0.epoch == epoch && $0.assigned == $0.target } }
@@ -85,7 +85,7 @@ struct ConsumerMembership: Hashable, Sendable {
         settle(old.id, reported: heartbeat.ownedPartitions, time: heartbeat.time)
     }
 
-    /// Stores a member; a new target follows when its wishes or its topics have changed.
+    /// Stores a member, and computes a new target if its subscription, assignor or topics changed.
     private mutating func store(
         _ member: ConsumerMember, insteadOf old: ConsumerMember?, _ heartbeat: GroupHeartbeat, limits: GroupLimits
     ) throws(GroupError) {
@@ -122,8 +122,8 @@ struct ConsumerMembership: Hashable, Sendable {
         return member
     }
 
-    /// The member, if it speaks with its present epoch, or with the previous one because an answer was lost, and owns
-    /// nothing that is not its own.
+    /// Returns the member if the heartbeat has its current epoch (or the previous one, after a lost answer) and reports
+    /// only partitions that it owns.
     private func verifiedMember(of heartbeat: GroupHeartbeat) throws(GroupError) -> ConsumerMember {
         let member = try member(of: heartbeat)
         let epoch = heartbeat.memberEpoch
@@ -135,8 +135,8 @@ struct ConsumerMembership: Hashable, Sendable {
 
     // MARK: Topics
 
-    /// What the layouts of topics that the group reads add to those that are known. A topic never shrinks, so of two
-    /// layouts with one id the larger is the newer one.
+    /// Returns the subscribed layouts that differ from the known ones, capped to the limits. A topic never shrinks, so
+    /// the larger of two layouts with the same id is newer.
     private func news(
         in layouts: [TopicLayout], limits: GroupLimits, isRead: (String) -> Bool
     ) -> [TopicLayout] {
@@ -154,7 +154,7 @@ struct ConsumerMembership: Hashable, Sendable {
         }
     }
 
-    /// Takes over new, grown and deleted topics; answers whether the group reads any of them.
+    /// Applies created, grown and deleted topics. Returns whether the group is affected.
     mutating func topicsChanged(_ change: TopicsChange, limits: GroupLimits) -> Bool {
         var isChanged = false
         for name in topics.keys.sorted() {
@@ -174,7 +174,7 @@ struct ConsumerMembership: Hashable, Sendable {
 
     // MARK: Members and their partitions
 
-    /// Removes the members that are there; what they owned is free.
+    /// Removes the given members, if present, and frees their partitions.
     @discardableResult
     mutating func remove(_ ids: [String]) -> Bool {
         let gone = ids.compactMap { members[$0] }

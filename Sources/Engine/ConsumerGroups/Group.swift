@@ -1,5 +1,5 @@
-// One group: its type, its members and its offsets. A group has members of one type only; without members it takes the
-// type of whoever joins next.
+// One group: its type, members and offsets. All members have the same type. An empty group takes the type of the next
+// member that joins.
 import Base
 
 /// The protocol of a group's members.
@@ -18,7 +18,7 @@ struct Group: Hashable, Sendable {
     private(set) var consumer = ConsumerMembership()
     private(set) var classic = ClassicMembership()
     private(set) var offsets = OffsetTable()
-    /// When the last member went, or the group was made. Counts only while there are no members.
+    /// When the last member left, or the group was created. Used only while the group is empty.
     private var emptySince: UInt64
 
     init(name: String, time: UInt64) {
@@ -28,7 +28,7 @@ struct Group: Hashable, Sendable {
 
     var memberCount: Int { consumer.members.count + classic.members.count }
 
-    /// When the group needs a tick: the end of a phase or, without members, of its offsets.
+    /// When the group needs a tick: the end of a phase or, for an empty group, the expiry of its offsets.
     func deadline(limits: GroupLimits) -> UInt64? {
         if memberCount == 0 { return max(emptySince.after(limits.retentionMs), offsets.expiresAt) }
         return type == .classic ? classic.deadline : consumer.deadline
@@ -83,7 +83,7 @@ struct Group: Hashable, Sendable {
         if memberCount == 0 { emptySince = time }
     }
 
-    /// The epoch goes on across types, so that nobody's old epoch is valid again.
+    /// Changes the group's type. The epoch continues, so that an old epoch never becomes valid again.
     private mutating func become(_ type: GroupType) throws(GroupError) {
         guard type != self.type else { return }
         guard memberCount == 0 else {
@@ -98,7 +98,7 @@ struct Group: Hashable, Sendable {
 
     // MARK: Offsets
 
-    /// Whether the sender of a commit may store these offsets. A member may until it has given a partition up.
+    /// Checks that the sender may commit these offsets. A member may commit a partition until it has released it.
     func check(_ commit: OffsetCommit) throws(GroupError) {
         guard let id = commit.memberID else {
             guard commit.epoch == -1 else { throw .invalidRequest("a commit with an epoch names its member") }
@@ -125,7 +125,7 @@ struct Group: Hashable, Sendable {
 }
 
 extension Group {
-    /// The stored record without the offsets, which have their own.
+    /// The group's stored record. Offsets have their own records.
     var record: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.version)

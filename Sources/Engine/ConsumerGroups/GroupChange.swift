@@ -1,10 +1,10 @@
-// The keys under which a coordinator's state is stored: `g` and the group's name for a group, `o`, the name with its
-// length, topic and partition for an offset. The two kinds never mix, and a group's offsets stand together.
+// The keys of a coordinator's store. A group's key is `g | name`. An offset's key is `o | name length | name | topic |
+// partition`, so a group's offsets are adjacent.
 import Base
 
 /// One change of the stored state.
 public struct GroupChange: Hashable, Sendable {
-    /// The key; the caller puts its own prefix in front.
+    /// The key in the coordinator's store.
     public let key: [UInt8]
     /// The new value; nil deletes the key.
     public let value: [UInt8]?

@@ -1,10 +1,10 @@
-// The binary form of commands and stored records: little-endian integers, texts and lists with a count of four bytes,
-// one byte in front of what may be missing. Reading never trusts a count and never allocates for one.
+// The encoding of commands and stored records. Integers are little endian, strings and lists have a four-byte count,
+// and optionals have a presence byte. Decoding never reserves memory from an untrusted count.
 import Base
 
 protocol GroupCoded {
     func write(to writer: inout ByteWriter)
-    /// Nil when the bytes end too early or mean nothing.
+    /// Nil if the bytes are truncated or invalid.
     init?(from reader: inout ByteReader)
 }
 

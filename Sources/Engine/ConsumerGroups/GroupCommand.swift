@@ -19,7 +19,7 @@ public enum GroupCommand: Hashable, Sendable {
     case setOffsets(OffsetCommit)
     /// A member of a classic group joins, or joins again.
     case classicJoin(ClassicJoin)
-    /// A member of a classic group asks for its assignment; the leader brings everybody's.
+    /// A member of a classic group asks for its assignment; the leader supplies all assignments.
     case classicSync(ClassicSync)
     /// A member of a classic group leaves.
     case classicLeave(ClassicLeave)
@@ -55,7 +55,7 @@ public struct GroupHeartbeat: Hashable, Sendable {
     /// The subscribed topics as the leader knows them; topics that it does not know are missing.
     public var topics: [TopicLayout] = []
 
-    /// A heartbeat; set the remaining properties as needed. Without a timeout it has the default one.
+    /// Creates a heartbeat. A nil time-out selects the default.
     public init(
         group: String, memberID: String, memberEpoch: Int32, time: UInt64, instanceID: String? = nil,
         clientID: String = "", clientHost: String = "", rebalanceTimeoutMs: UInt32? = nil,
@@ -92,7 +92,7 @@ public struct OffsetCommit: Hashable, Sendable {
     /// How long to keep the offsets, in milliseconds; nil for ``GroupLimits/retentionMs``.
     public var retentionMs: UInt64?
 
-    /// A commit.
+    /// Creates an offset commit.
     public init(
         group: String, memberID: String? = nil, epoch: Int32 = -1, offsets: [OffsetToCommit], time: UInt64,
         retentionMs: UInt64? = nil
@@ -114,12 +114,12 @@ public struct OffsetToCommit: Hashable, Sendable {
     public var topicName: String
     /// The offset of the next record to read.
     public var offset: UInt64
-    /// The epoch of the partition's leader that the last record came with; -1 when unknown.
+    /// The leader epoch of the last record read; -1 if unknown.
     public var leaderEpoch: Int32
     /// A text that the client keeps beside the offset.
     public var metadata: String
 
-    /// An offset.
+    /// Creates an offset to commit.
     public init(
         partition: TopicPartition, topicName: String, offset: UInt64, leaderEpoch: Int32 = -1, metadata: String = ""
     ) {
@@ -131,7 +131,7 @@ public struct OffsetToCommit: Hashable, Sendable {
     }
 }
 
-/// A member of a group, by its names.
+/// Identifies a member by group name and member id.
 public struct GroupMemberName: Hashable, Comparable, Sendable {
     /// The group.
     public var group: String
@@ -148,14 +148,14 @@ public struct GroupMemberName: Hashable, Comparable, Sendable {
     public static func < (left: Self, right: Self) -> Bool { (left.group, left.member) < (right.group, right.member) }
 }
 
-/// The leader's time, and the members that it has not heard of for their session time-outs.
+/// The leader's time, and the members whose sessions have timed out.
 public struct GroupTick: Hashable, Sendable {
     /// The leader's time in milliseconds.
     public var time: UInt64
     /// Members whose sessions are over.
     public var silent: [GroupMemberName]
 
-    /// A tick.
+    /// Creates a tick.
     public init(time: UInt64, silent: [GroupMemberName] = []) {
         self.time = time
         self.silent = silent
@@ -169,7 +169,7 @@ public struct TopicsChange: Hashable, Sendable {
     /// Ids of topics that no longer exist.
     public var deleted: [UInt64]
 
-    /// A change.
+    /// Creates a change from new or grown topics and deleted ones.
     public init(topics: [TopicLayout] = [], deleted: [UInt64] = []) {
         self.topics = topics
         self.deleted = deleted
@@ -182,8 +182,8 @@ public struct ClassicJoin: Hashable, Sendable {
     public var group: String
     /// The member's id. For a client that has none yet, the caller makes a random one.
     public var memberID: String
-    /// The caller has just made the member's id. An old id that is not in the group is refused, so that its client
-    /// learns that others have its partitions.
+    /// Whether the caller has just generated the member id. An old id that is no longer in the group is refused, so
+    /// that the client learns that it has lost its partitions.
     public var isNew: Bool
     /// The name of a static member, the same after a restart.
     public var instanceID: String?
@@ -202,7 +202,7 @@ public struct ClassicJoin: Hashable, Sendable {
     /// The leader's time in milliseconds.
     public var time: UInt64
 
-    /// A join; set the remaining properties as needed.
+    /// Creates a join request; set the remaining properties as needed.
     public init(
         group: String, memberID: String, isNew: Bool, protocolType: String, protocols: [ClassicProtocol],
         time: UInt64 = 0
@@ -223,7 +223,7 @@ public struct ClassicProtocol: Hashable, Sendable {
     /// Bytes for the group's leader.
     public var metadata: [UInt8]
 
-    /// A protocol.
+    /// Creates a protocol offer.
     public init(name: String, metadata: [UInt8]) {
         self.name = name
         self.metadata = metadata
@@ -238,12 +238,12 @@ public struct ClassicSync: Hashable, Sendable {
     public var memberID: String
     /// The name of a static member.
     public var instanceID: String?
-    /// The generation that the join answered.
+    /// The generation from the join response.
     public var generation: Int32
     /// From the group's leader: what each member gets. Empty from everybody else.
     public var assignments: [ClassicAssignment]
 
-    /// A sync.
+    /// Creates a sync request.
     public init(
         group: String, memberID: String, instanceID: String? = nil, generation: Int32,
         assignments: [ClassicAssignment] = []
@@ -263,7 +263,7 @@ public struct ClassicAssignment: Hashable, Sendable {
     /// Bytes for this member.
     public var assignment: [UInt8]
 
-    /// An assignment.
+    /// Creates one member's assignment.
     public init(memberID: String, assignment: [UInt8]) {
         self.memberID = memberID
         self.assignment = assignment
@@ -281,7 +281,7 @@ public struct ClassicLeave: Hashable, Sendable {
     /// The leader's time in milliseconds.
     public var time: UInt64
 
-    /// A leave.
+    /// Creates a leave request.
     public init(group: String, memberID: String, instanceID: String? = nil, time: UInt64 = 0) {
         self.group = group
         self.memberID = memberID

@@ -23,7 +23,7 @@ extension GroupCommand {
         return writer.bytes
     }
 
-    /// Reads a command; nil when the bytes are none.
+    /// Decodes a command; nil if it is malformed or unknown.
     public init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), let command = Self.read(tag: tag, from: &reader), reader.isAtEnd else {

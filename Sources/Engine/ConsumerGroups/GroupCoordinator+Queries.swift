@@ -9,14 +9,14 @@ public struct HeartbeatAnswer: Hashable, Sendable {
     public let memberEpoch: Int32
     /// The partitions to read. The client gives up all others, and then reports what it owns.
     public let assignment: [TopicPartition]
-    /// When the next heartbeat is expected: three fit into the session time-out, and a member that waits for partitions
-    /// of others asks for them soon.
+    /// The time until the next heartbeat: a third of the session time-out, or at most 250 ms while the member waits for
+    /// other members to release partitions.
     public let heartbeatIntervalMs: UInt32
 
     static let waitingIntervalMs: UInt32 = 250
 }
 
-/// The answer of a classic group, which may take until all members have spoken.
+/// The answer to a classic join or sync, which may have to wait for other members.
 public enum ClassicAnswer<Value: Hashable & Sendable>: Hashable, Sendable {
     /// Ask again after the group's next command.
     case waiting
@@ -30,14 +30,15 @@ public struct ClassicJoined: Hashable, Sendable {
     public let generation: Int32
     /// The protocol that all members know.
     public let protocolName: String
-    /// The member that divides the work.
+    /// The member that assigns the partitions.
     public let leader: String
     /// The member that joined.
     public let memberID: String
     /// For the leader: all members with their metadata. Empty for the others.
     public let members: [Member]
-    /// The leader is a static member that was restarted: the assignments that it has made stay. Clients that can't be
-    /// told so (JoinGroup before version 9) must take another member for the leader.
+    /// Whether the existing assignments stay, as after a static leader's restart.
+    ///
+    /// JoinGroup before version 9 can't express this, so those clients must be told that another member leads.
     public let keepsAssignments: Bool
 
     /// One member as its leader sees it.
@@ -61,7 +62,7 @@ public enum GroupState: String, Hashable, Sendable {
     case preparingRebalance = "PreparingRebalance"
     /// A classic group waits for its leader's assignments.
     case completingRebalance = "CompletingRebalance"
-    /// Everybody has what they shall have.
+    /// Every member has its target assignment.
     case stable = "Stable"
 }
 
@@ -71,7 +72,7 @@ public struct GroupDescription: Hashable, Sendable {
     public let name: String
     /// The protocol of its members.
     public let type: GroupType
-    /// What it is doing.
+    /// The group's rebalance state.
     public let state: GroupState
     /// The group epoch, which is the target assignment's too; the generation of a classic group.
     public let epoch: Int32
@@ -99,7 +100,7 @@ public struct GroupMemberDescription: Hashable, Sendable {
     public var subscribedTopics: [String] = []
     /// The partitions that it may read.
     public var assignment: [TopicPartition] = []
-    /// The partitions that it shall read in the end.
+    /// The member's target assignment.
     public var target: [TopicPartition] = []
     /// The metadata of a classic member in the chosen protocol.
     public var classicMetadata: [UInt8] = []
@@ -212,7 +213,7 @@ extension GroupCoordinator {
             ?? group.classic.members[name.member]?.sessionTimeoutMs
     }
 
-    /// The session time-out in milliseconds of a classic member that speaks of the present generation; nil for others.
+    /// A classic member's session time-out in milliseconds; nil unless `generation` is the current one.
     public func classicSessionTimeoutMs(of name: GroupMemberName, generation: Int32) -> UInt32? {
         guard let group = groups[name.group], group.type == .classic, group.classic.generation == generation else {
             return nil

@@ -23,11 +23,11 @@ public struct GroupCoordinator: Sendable {
     /// A coordinator without groups.
     public init(limits: GroupLimits) { self.limits = limits }
 
-    /// Loads what was stored, in any order.
+    /// Loads the stored records, in any order.
     ///
     /// - Parameters:
     ///   - limits: the bounds for new commands.
-    ///   - records: all keys, without the caller's prefix, and their values.
+    ///   - records: all keys and values that ``GroupCoordinator/drainChanges()`` left in the store.
     /// - Throws: ``GroupError/corruptRecord(_:)`` with the record that can't be read.
     public init(
         limits: GroupLimits, records: some Sequence<(key: [UInt8], value: [UInt8])>
@@ -53,7 +53,7 @@ public struct GroupCoordinator: Sendable {
         }
     }
 
-    /// Hands over what has changed in the store since the last call. Of two changes of one key the later one counts.
+    /// Returns the store changes since the last call. If a key appears twice, the later change wins.
     public mutating func drainChanges() -> [GroupChange] {
         defer { changes = [] }
         return changes
@@ -187,7 +187,7 @@ public struct GroupCoordinator: Sendable {
 
     private mutating func apply(_ commit: OffsetCommit, byAdministrator: Bool) throws(GroupError) {
         try limits.check(group: commit.group)
-        // The group is looked at and changed in its place: a copy would cost more than the commit.
+        // Check and change the group in place: a copy would cost more than the commit.
         let known = groups.index(forKey: commit.group)
         if let known {
             if byAdministrator {
@@ -233,7 +233,7 @@ public struct GroupCoordinator: Sendable {
     }
 
     private mutating func removeOffsets(_ partitions: [TopicPartition], of name: String) {
-        // A group may be asked for by another spelling of the same Unicode text; its keys have the first one.
+        // Equal Unicode strings may differ in their bytes. The keys use the bytes that the group was created with.
         let name = groups[name]?.name ?? name
         for partition in groups[name]?.removeOffsets(partitions) ?? [] {
             changes.append(GroupChange(key: GroupKey.offset(group: name, partition).bytes, value: nil))

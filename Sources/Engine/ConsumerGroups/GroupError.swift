@@ -7,9 +7,9 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
     case unknownMember(group: String, member: String)
     /// The member's epoch is neither its present nor its previous one, or it owns partitions that are not its own.
     case fencedMemberEpoch(member: String, epoch: Int32)
-    /// A commit came with another epoch than the member has.
+    /// The commit's epoch is not the member's current epoch.
     case staleEpoch(member: String, epoch: Int32, current: Int32)
-    /// A classic member speaks of another generation than the group's.
+    /// A classic member's generation is not the group's current one.
     case illegalGeneration(group: String, generation: Int32, current: Int32)
     /// A classic group waits for its members to join again.
     case rebalanceInProgress(group: String)

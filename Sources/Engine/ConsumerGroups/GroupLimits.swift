@@ -1,7 +1,7 @@
 // All bounds of consumer groups. Commands are checked against them when they are applied, so every replica of a
 // coordinator must have the same ones.
 
-/// What clients may ask of a ``GroupCoordinator``.
+/// The limits that a ``GroupCoordinator`` enforces.
 public struct GroupLimits: Hashable, Sendable {
     /// Groups of one coordinator.
     public var groupsMax = 10_000
@@ -9,10 +9,10 @@ public struct GroupLimits: Hashable, Sendable {
     public var membersPerGroupMax = 1_000
     /// Topics that one member subscribes to.
     public var subscribedTopicsMax = 1_000
-    /// Partitions of a topic that are assigned; those behind are left out.
+    /// Partitions of one topic that are assigned. Higher partitions stay unassigned.
     public var partitionsPerTopicMax = 10_000
-    /// Partitions of all topics that a group reads. A subscription beyond is refused; what topics grow beyond is left
-    /// out.
+    /// Partitions of all topics that a group reads. A larger subscription is refused; if topics grow past the limit
+    /// later, the extra partitions stay unassigned.
     public var partitionsPerGroupMax = 100_000
     /// Bytes of a member's, instance's, client's, host's, topic's or protocol's name.
     public var nameBytesMax = 255
@@ -28,7 +28,7 @@ public struct GroupLimits: Hashable, Sendable {
     public var classicMetadataBytesMax = 256 << 10
     /// Session time-outs in milliseconds.
     public var sessionTimeoutMs: ClosedRange<UInt32> = 1_000...300_000
-    /// Greatest rebalance time-out in milliseconds; a longer one counts as this.
+    /// The longest rebalance time-out in milliseconds. Longer ones are clamped.
     public var rebalanceTimeoutMsMax: UInt32 = 1_800_000
     /// How long a group without members keeps its offsets, in milliseconds.
     public var retentionMs: UInt64 = 7 * 24 * 3_600 * 1_000
@@ -38,7 +38,7 @@ public struct GroupLimits: Hashable, Sendable {
     /// Bytes of a group's name: its length is one byte in the stored keys.
     public static let groupNameBytesMax = 255
 
-    /// The defaults.
+    /// Creates the default limits.
     public init() {}
 
     func check(group name: String) throws(GroupError) {
@@ -66,7 +66,7 @@ public struct GroupLimits: Hashable, Sendable {
 }
 
 extension UInt64 {
-    /// A time that a later one can't overflow into the past.
+    /// Adds a duration, saturating on overflow.
     func after(_ milliseconds: some BinaryInteger) -> UInt64 {
         let (sum, overflow) = addingReportingOverflow(UInt64(clamping: milliseconds))
         return overflow ? .max : sum
@@ -74,6 +74,6 @@ extension UInt64 {
 }
 
 extension Int32 {
-    /// The next epoch or generation. Epochs are only compared for equality, so they may begin anew.
+    /// The next epoch or generation. Epochs are only compared for equality, so they may wrap.
     var nextEpoch: Int32 { self == .max ? 1 : self + 1 }
 }

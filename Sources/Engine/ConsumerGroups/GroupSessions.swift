@@ -1,5 +1,5 @@
-// When the coordinator's leader last heard of each member. Only the leader keeps this and nothing of it is replicated:
-// a new leader gives everybody a full session time-out.
+// The leader's last contact with each member. This is not replicated: a new leader gives every member a full session
+// time-out.
 
 /// The sessions of all members, at the leader. Times are in milliseconds of any clock that does not go back.
 public struct GroupSessions: Sendable {
@@ -10,8 +10,10 @@ public struct GroupSessions: Sendable {
         for (name, milliseconds) in coordinator.sessionTimeouts { ends[name] = time.after(milliseconds) }
     }
 
-    /// Notes that a member was heard of: by any valid request, and as long as a classic join or sync of it waits for
-    /// its answer, because clients send no heartbeats meanwhile. A static member that leaves for a moment counts too.
+    /// Extends a member's session.
+    ///
+    /// Call it for every valid request, including a static member's temporary leave. Also call it while a classic join
+    /// or sync waits for its answer, because clients send no heartbeats then.
     public mutating func noteContact(_ name: GroupMemberName, sessionTimeoutMs: UInt32, time: UInt64) {
         ends[name] = time.after(sessionTimeoutMs)
     }

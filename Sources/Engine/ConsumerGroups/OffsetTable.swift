@@ -1,5 +1,5 @@
-// The committed offsets of one group. They change only by a commit or an administrator, and go all together when nobody
-// has used the group for its retention, or with their topic.
+// The committed offsets of one group. Only a commit or an administrator changes them. They expire together when the
+// group has been unused for its retention time. Deleting a topic removes its offsets.
 import Base
 
 /// Where a group goes on reading a partition.
@@ -14,13 +14,13 @@ public struct CommittedOffset: Hashable, Sendable {
 
 struct OffsetTable: Hashable, Sendable {
     private(set) var entries: [TopicPartition: CommittedOffset] = [:]
-    /// The latest of all offsets' ends.
+    /// The latest expiry time of all offsets.
     private(set) var expiresAt: UInt64 = 0
 
     var sorted: [CommittedOffset] { entries.values.sorted { $0.value.partition < $1.value.partition } }
 
     mutating func store(_ offset: CommittedOffset) {
-        // The record that held the greatest end may be replaced by one that ends earlier; that is rare.
+        // Rarely, the offset that expires last is replaced by one that expires earlier.
         let old = entries.updateValue(offset, forKey: offset.value.partition)
         if offset.expiresAt >= expiresAt {
             expiresAt = offset.expiresAt
@@ -29,7 +29,7 @@ struct OffsetTable: Hashable, Sendable {
         }
     }
 
-    /// Removes those that are there and answers which they were.
+    /// Removes the offsets of these partitions, and returns the partitions that had one.
     mutating func remove(_ partitions: [TopicPartition]) -> [TopicPartition] {
         let gone = partitions.filter { entries.removeValue(forKey: $0) != nil }
         if !gone.isEmpty { findEnd() }

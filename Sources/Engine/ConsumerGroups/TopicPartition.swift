@@ -62,7 +62,7 @@ struct PartitionSet: Hashable, Sendable {
     func subtracting(_ other: Self) -> Self { merged(with: other) { $0 && !$1 } }
     func isSubset(of other: Self) -> Bool { subtracting(other).isEmpty }
 
-    /// Walks both sets once; `keeps` is asked whether an element that is here, there or in both stays.
+    /// Merges both sets in one pass. `keeps(inSelf, inOther)` decides whether an element is in the result.
     private func merged(with other: Self, keeps: (Bool, Bool) -> Bool) -> Self {
         var result: [TopicPartition] = []
         var here = 0
@@ -118,7 +118,7 @@ extension TopicLayout: GroupCoded {
 }
 
 extension PartitionSet: GroupCoded {
-    /// Every topic once, with its partitions behind it: large groups are written often.
+    /// Writes each topic id once, followed by its partitions, because large groups are written often.
     func write(to writer: inout ByteWriter) {
         let countPlace = writer.reserveLength() - 4
         var topics: UInt32 = 0

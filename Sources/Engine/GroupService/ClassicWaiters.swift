@@ -1,19 +1,18 @@
-// Members of classic groups whose answers depend on others: a join is answered when everybody has joined, a sync when
-// the group's leader has brought the assignments. Only the coordinator's leader has any; nothing here is replicated,
-// and whoever waits asks the next leader again.
+// Classic requests that wait for other members: a join until all have joined, a sync until the group's leader sends the
+// assignments. They exist only on the coordinator's leader. After a leader change, clients must ask again.
 import Cluster
 import ConsumerGroups
 
 /// A request of a member that is not answered yet.
 struct ClassicWaiter: Sendable {
-    /// Looks for the answer in the applied state; nil: not yet. What it returns passes the answer on, and runs outside
-    /// of all locks.
+    /// Looks for the answer in the applied state; nil: not yet. The returned closure sends the answer and must run
+    /// outside all locks.
     let look: @Sendable (GroupCoordinator) -> (@Sendable () -> Void)?
-    /// Tells the member that nobody here will answer it.
+    /// Fails the request when this node can't answer it.
     let fail: @Sendable (RequestError) -> Void
 }
 
-/// At most one for each member, so that the groups' limits are theirs too.
+/// Holds at most one request per member, so the group limits bound its size.
 struct ClassicWaiters: Sendable {
     private var groups: [String: [String: ClassicWaiter]] = [:]
 
@@ -28,8 +27,8 @@ struct ClassicWaiters: Sendable {
         groups[name.group, default: [:]].updateValue(waiter, forKey: name.member)
     }
 
-    /// Takes out those that have an answer after a command.
-    /// - Parameter group: whose members the command may have answered; nil: anybody's.
+    /// Removes the waiters that have an answer now, and returns the closures that send the answers.
+    /// - Parameter group: the group to check; nil for all groups.
     mutating func answered(in state: GroupCoordinator, group: String?) -> [@Sendable () -> Void] {
         var answers: [@Sendable () -> Void] = []
         for name in group.map({ [$0] }) ?? groups.keys.sorted() {
@@ -51,8 +50,7 @@ struct ClassicWaiters: Sendable {
 }
 
 extension GroupCommand {
-    /// Whose waiting members may have an answer once the command is applied: `.some(nil)` for those of all groups, nil
-    /// for nobody's.
+    /// The group whose waiters this command may answer: `.some(nil)` for all groups, nil for none.
     var answersClassicMembers: String?? {
         switch self {
         case .classicJoin(let join): .some(join.group)

@@ -3,7 +3,7 @@
 public import Cluster
 public import ConsumerGroups
 
-/// Offsets that somebody commits or sets, by the names of their topics.
+/// An offset to commit or set, with its topic given by name.
 public struct NamedOffset: Hashable, Sendable {
     /// The topic's name.
     public var topic: String
@@ -13,12 +13,12 @@ public struct NamedOffset: Hashable, Sendable {
     public var partition: UInt32
     /// The offset of the next record to read.
     public var offset: UInt64
-    /// The epoch of the partition's leader that the last record came with; -1 when unknown.
+    /// The leader epoch of the last record read; -1 if unknown.
     public var leaderEpoch: Int32
     /// A text that is kept beside the offset.
     public var metadata: String
 
-    /// An offset.
+    /// Creates an offset to commit or set.
     public init(
         topic: String, topicID: UInt64 = 0, partition: UInt32, offset: UInt64, leaderEpoch: Int32 = -1,
         metadata: String = ""
@@ -36,14 +36,14 @@ public struct NamedOffset: Hashable, Sendable {
 public struct NamedCommit: Hashable, Sendable {
     /// The group.
     public var group: String
-    /// Nil for a consumer that assigns partitions to itself.
+    /// The member id; nil for a consumer that assigns partitions to itself.
     public var member: String?
-    /// The member's; -1 without one.
+    /// The member's epoch; -1 without a member.
     public var epoch: Int32
     /// The offsets.
     public var offsets: [NamedOffset]
 
-    /// A commit.
+    /// Creates one consumer's commit.
     public init(group: String, member: String? = nil, epoch: Int32 = -1, offsets: [NamedOffset]) {
         self.group = group
         self.member = member
@@ -52,16 +52,16 @@ public struct NamedCommit: Hashable, Sendable {
     }
 }
 
-/// The groups that one node can tell of.
+/// The groups of the coordinators on one node.
 public struct GroupListing: Hashable, Sendable {
-    /// By name.
+    /// The groups, sorted by name.
     public var groups: [GroupDescription]
-    /// The coordinators that the groups belong to; other nodes know those of the others.
+    /// The coordinators that this listing covers. Ask other nodes for the rest.
     public var coordinators: [UInt32]
     /// How many coordinators there are; 0: no group was ever made.
     public var coordinatorCount: UInt32
 
-    /// A listing.
+    /// Creates a listing.
     public init(groups: [GroupDescription], coordinators: [UInt32], coordinatorCount: UInt32) {
         self.groups = groups
         self.coordinators = coordinators
@@ -79,23 +79,26 @@ public struct GroupLag: Hashable, Sendable {
     public var unknownPartitions: Int
 }
 
-/// The consumer groups of a cluster. Each belongs to one coordinator, whose leader answers what changes it; another
-/// node answers `notLeader` with that leader's address. Refusals of the coordinator are
-/// ``/Cluster/RequestError/invalid(_:_:)`` with ``/Cluster/RequestError/Invalid/groupErrorCode``.
+/// The consumer groups of a cluster.
+///
+/// Each group belongs to one coordinator, and only the coordinator's leader accepts changes. Other nodes answer
+/// `notLeader` with the leader's address. A coordinator refuses with `RequestError.invalid`, whose kind has a
+/// `groupErrorCode`.
 public protocol ConsumerGroupService: AnyObject, Sendable {
-    /// A member joins (epoch 0) or reports; see ``/ConsumerGroups/GroupHeartbeat``, whose time and topics are filled in
-    /// here. The first heartbeat of a cluster makes the internal topic.
+    /// Handles a member's heartbeat; epoch 0 joins the group.
+    ///
+    /// The service fills in the heartbeat's time and topics. A cluster's first heartbeat creates the internal topic.
     func heartbeat(
         _ heartbeat: GroupHeartbeat, completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void)
 
-    /// A member leaves.
-    /// - Parameter comesBack: a static member is only restarted; its partitions wait for it until its session ends.
+    /// Removes a member from its group.
+    ///
+    /// Set `comesBack` for a static member that restarts: its partitions stay reserved until its session ends.
     func leave(
         _ member: GroupMemberName, instanceID: String?, comesBack: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
-    /// Stores the offsets of several consumers, those of each commit all or none.
-    /// - Parameter completion: told what became of each commit, in their order, once all are answered.
+    /// Stores several commits, each one atomically. Completes once, with one result per commit in the same order.
     func commit(_ commits: [NamedCommit], completion: @escaping @Sendable ([Result<Void, RequestError>]) -> Void)
 
     /// The committed offsets of a group by partition; empty when there is no such group. Covers every commit that was

@@ -1,6 +1,6 @@
-// One coordinator on this node: the applied state of its consumer groups, and, while this node leads, when it last
-// heard of each member. The state machine writes the former, the service reads both. A look at it may read the store,
-// so it happens on threads that may block, never on the host's.
+// One coordinator on this node: the applied state of its consumer groups and, on the leader, the last contact with each
+// member. The state machine writes the applied state; the service reads both. Any access may read the store, so it must
+// never run on the host's thread.
 public import Cluster
 public import ConsumerGroups
 import ReplicatedStore
@@ -13,7 +13,7 @@ public final class Coordinator: Sendable {
     public let number: UInt32
     /// The Raft group that replicates it.
     public let group: GroupID
-    /// What survives; also needs ``KeyValueStore/performMaintenance()``.
+    /// The durable state. The caller must run its `performMaintenance()` regularly.
     public let store: any KeyValueStore
 
     private struct State {
@@ -25,14 +25,13 @@ public final class Coordinator: Sendable {
         var waiters = ClassicWaiters()
     }
     private let state: Mutex<State>
-    /// Of the newest applied entry: a leader may answer once it has applied one of its own.
+    /// The term of the last applied entry. A leader may answer once it has applied an entry of its own term.
     private let term = Atomic<UInt64>(0)
-    /// A snapshot has taken the store's place; what is in memory is the state of before.
+    /// A snapshot has replaced the store, so the state in memory must be reloaded.
     private let isOutdated = Atomic<Bool>(false)
     private let clock: @Sendable () -> UInt64
 
-    /// Reads the state out of the store.
-    /// - Parameter clock: nanoseconds of a clock that only goes forward.
+    /// Loads a coordinator from its store. `clock` returns monotonic nanoseconds.
     public init(
         number: UInt32, group: GroupID, store: any KeyValueStore, limits: GroupLimits = GroupLimits(),
         clock: @escaping @Sendable () -> UInt64
@@ -45,7 +44,7 @@ public final class Coordinator: Sendable {
         state = Mutex(State(groups: groups, time: time, clock: ClusterClock(start: time, clock: clock)))
     }
 
-    /// Reads of a store what a coordinator needs when it starts; throws when it can't.
+    /// Checks that a coordinator can be loaded from a store.
     public static func check(_ store: any KeyValueStore) throws(StorageError) {
         _ = try GroupStore.load(store, limits: GroupLimits())
     }
@@ -78,7 +77,7 @@ public final class Coordinator: Sendable {
         }
     }
 
-    /// Applies the commands of a committed entry; nil is one that can't be read, which changes nothing on any replica.
+    /// Applies the commands of a committed entry. Nil stands for an unreadable command, which every replica skips.
     func apply(
         _ commands: [GroupCommand?], at position: LogPosition
     ) throws(StorageError) -> [Result<GroupResult, GroupError>?] {
@@ -124,18 +123,18 @@ public final class Coordinator: Sendable {
         replaced?.fail(.unavailable("a newer request of member \(name.member) has taken the place of this one"))
     }
 
-    /// Members that wait are silent and alive.
+    /// Members with a pending join or sync. They count as alive without heartbeats.
     var waitingMembers: [GroupMemberName] { state.withLock { $0.waiters.names } }
 
-    /// Nobody here answers those that wait.
+    /// Fails all pending joins and syncs.
     func failWaiters(_ error: RequestError) {
         for waiter in state.withLock({ $0.waiters.removeAll() }) { waiter.fail(error) }
     }
 
     // MARK: leading
 
-    /// Runs `body` for the leader of `term`; nil while this node has not applied everything of earlier leaders.
-    /// The first call in a term gives every member its full time.
+    /// Runs `body` as the leader of a term; nil until an entry of that term is applied. The first call in a term gives
+    /// every member a full session time-out.
     func lead<Value: Sendable>(
         term current: UInt64, _ body: (GroupCoordinator, inout Leadership) -> Value
     ) throws(StorageError) -> Value? {
@@ -146,7 +145,7 @@ public final class Coordinator: Sendable {
                 state.leadership = Leadership(term: current, groups: state.groups, now: now)
             }
             guard var leadership = state.leadership else { return nil }
-            // Out of its place while it changes, so that the sessions are not copied.
+            // Drop the stored reference during the mutation, to avoid a copy-on-write of the sessions.
             state.leadership = nil
             leadership.now = now
             leadership.time = state.clock.now(term: current)
@@ -156,7 +155,7 @@ public final class Coordinator: Sendable {
     }
 }
 
-/// What only the leader of a coordinator knows; gone with its leadership.
+/// The leader's unreplicated state, valid for one term.
 struct Leadership: Sendable {
     let term: UInt64
     /// Milliseconds of this node's clock, for sessions.
@@ -164,7 +163,7 @@ struct Leadership: Sendable {
     /// The time for commands, in milliseconds: see ``ClusterClock``.
     var time: UInt64 = 0
     private var sessions: GroupSessions
-    /// Members that a tick under way removes. Until it is applied or refused nobody may be told that they are alive.
+    /// Members that a proposed tick removes. They must not be told they are alive until it is applied or refused.
     private var ending: Set<GroupMemberName> = []
     private var isTicking = false
     private var nextSessionCheck: UInt64 = 0
@@ -173,11 +172,11 @@ struct Leadership: Sendable {
     private var knownTopics: Set<UInt64>?
     private var nextTopicCheck: UInt64 = 0
 
-    /// Milliseconds between two looks for silent members.
+    /// Milliseconds between checks for expired sessions.
     private static let sessionCheckInterval: UInt64 = 500
-    /// Milliseconds between two looks for topics that are gone.
+    /// Milliseconds between checks for deleted topics.
     private static let topicCheckInterval: UInt64 = 1_000
-    /// Milliseconds between two looks for deadlines, and between two ticks.
+    /// Milliseconds between deadline checks, and between ticks.
     private static let tickInterval: UInt64 = 100
 
     init(term: UInt64, groups: GroupCoordinator, now: UInt64) {
@@ -206,16 +205,15 @@ struct Leadership: Sendable {
         return GroupTick(time: time, silent: ending.sorted())
     }
 
-    /// What became of a tick. One of unknown fate may still be applied: its members stay condemned until a later tick
-    /// is applied, which stands behind it in the log.
+    /// Records a tick's result. A tick with an unknown outcome may still be applied, so its members stay in `ending`
+    /// and the next tick names them again.
     mutating func tickEnded(_ result: Result<UInt64, RequestError>) {
         isTicking = false
         if case .failure(.unknown) = result { return }
         ending = []
     }
 
-    /// Topics that the groups know and that are gone; empty when there is nothing to do. What is gone is found again
-    /// after ``forgetTopics()``.
+    /// Returns the deleted topics that groups still refer to. After ``forgetTopics()`` they are reported again.
     mutating func deletedTopics(in groups: GroupCoordinator, _ directory: any TopicDirectory) -> [UInt64] {
         guard now >= nextTopicCheck else { return [] }
         nextTopicCheck = now + Self.topicCheckInterval

@@ -1,5 +1,5 @@
-// Requests that came while their coordinator was being opened or elected. They are tried again by the service's regular
-// poll, for a moment; nobody waits here for a coordinator that another node is known to lead.
+// Requests that arrived while their coordinator was opening or electing a leader. The service's poll retries them for a
+// short time. A request never waits here if another node is known to lead.
 
 struct EarlyRequests: Sendable {
     /// Tries the request again, or gives it up.

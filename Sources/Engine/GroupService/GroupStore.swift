@@ -1,17 +1,16 @@
-// Where a coordinator's state is stored: a small store of its own, whose records are those of
-// Docs/Formats/consumer-groups.md. Loading reads all of them: the state lives in memory, the store is what survives and
-// what a new replica receives. Reads touch the disk.
+// Each coordinator has a small store of its own; Docs/Formats/consumer-groups.md describes the records. Loading reads
+// all records from disk into memory. The store serves restarts and snapshots for new replicas.
 import Base
 import ConsumerGroups
 import Storage
 
 enum GroupStore {
-    /// The newest time that the log has, in milliseconds: records of the groups never begin with this byte.
+    /// The key of the log's latest time, in milliseconds. No group or offset key starts with this byte.
     private static let timeKey = [UInt8(ascii: "t")]
     /// Records read at a time.
     private static let pageCount = 4096
 
-    /// Reads what a store holds.
+    /// Loads all groups and the latest time.
     /// - Throws: ``StorageError/corruption(path:position:detail:)`` for a record that can't be read.
     static func load(
         _ store: any KeyValueStore, limits: GroupLimits
@@ -40,7 +39,7 @@ enum GroupStore {
         }
     }
 
-    /// What a command has changed, as one batch.
+    /// Turns an entry's changes into one write batch.
     static func batch(_ changes: [GroupChange], time: UInt64?) throws(StorageError) -> WriteBatch {
         var batch = WriteBatch()
         for change in changes {

@@ -11,13 +11,14 @@ public final class GroupsMachine: StateMachine {
     private let coordinator: Coordinator
     private let diagnostics: Diagnostics
     private var owedNanoseconds: UInt64 = 0
+    /// The result of each command in the last applied entry.
     private(set) public var answers: [Result<UInt64, RequestError>] = []
-    /// The coordinator's files, for members that need them whole.
+    /// The store that sends and installs the coordinator's snapshots.
     public let snapshotStore: (any SnapshotStore)?
 
-    /// - Parameters:
-    ///   - snapshots: the files of the coordinator's store; nil for one that is never sent.
-    ///   - diagnostics: where commands that can't be read are reported.
+    /// Creates a coordinator's state machine.
+    ///
+    /// `snapshots` is nil for a store that is never sent. Unreadable commands are reported to `diagnostics`.
     public init(
         coordinator: Coordinator, snapshots: (any SnapshotStore)? = nil, diagnostics: Diagnostics = Diagnostics()
     ) {
@@ -26,12 +27,18 @@ public final class GroupsMachine: StateMachine {
         snapshotStore = snapshots
     }
 
+    /// A coordinator's entries are command frames.
     public var frameKind: FrameKind { .command }
+    /// The last entry that the store covers.
     public var appliedAtStart: UInt64 { coordinator.store.applied.index }
+    /// Always false: members talk to the leader.
     public var isReadOnFollowers: Bool { false }
+    /// Whether the store asks writers to wait.
     public var needsBackpressure: Bool { coordinator.store.needsBackpressure }
+    /// Always false: a worker applies every entry.
     public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { false }
 
+    /// Returns and resets the throttle delay that the store has asked for, in nanoseconds.
     public func takeWriteDelay() -> UInt64 {
         defer { owedNanoseconds = 0 }
         return owedNanoseconds
@@ -40,13 +47,15 @@ public final class GroupsMachine: StateMachine {
     private static let unreadable = RequestError.invalid(
         .corruptBatch, "the command is malformed, or of a kind that this version does not know; it changed nothing")
 
+    /// Refuses a command that can't be decoded.
     public func validate(_ payload: [UInt8]) -> RequestError? {
         GroupCommand(payload[...]) == nil ? Self.unreadable : nil
     }
 
+    /// Combines several commands into one log entry.
     public func join(_ commands: [[UInt8]]) -> [UInt8]? { JoinedCommands.join(commands) }
 
-    /// The answer is the entry's index; whoever asked reads more out of the coordinator's state.
+    /// Applies an entry and returns its index on success. Callers read further details from the coordinator.
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         defer { owedNanoseconds += coordinator.store.writeDelayNanoseconds(bytes: entry.payload.count) }
         do throws(StorageError) {
@@ -69,7 +78,9 @@ public final class GroupsMachine: StateMachine {
         }
     }
 
+    /// Records the term of an entry that holds no command.
     public func advance(to header: FrameHeader) { coordinator.note(term: header.term) }
 
+    /// Makes the coordinator reload its state on the next access.
     public func didInstallSnapshot(through index: UInt64) { coordinator.outdate() }
 }

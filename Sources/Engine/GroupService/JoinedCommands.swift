@@ -14,7 +14,7 @@ enum JoinedCommands {
         return writer.bytes
     }
 
-    /// The commands of an entry. One that can't be read as several is a single one.
+    /// Splits an entry into its commands. A payload that is not a valid list counts as one command.
     static func split(_ payload: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
         var reader = ByteReader(payload)
         guard reader.read(UInt8.self) == tag, let count = reader.read(UInt32.self) else { return [payload] }

@@ -6,12 +6,13 @@ public import ConsumerGroups
 import Storage
 
 extension ReplicatedGroups {
-    /// How often a member is taken into the next rebalance when its own was overtaken, before it has to ask again.
+    /// Attempts per join request. A join is retried when another rebalance starts before it is answered.
     private static let joinsMax = 3
 
-    /// A member joins, or joins again. The answer comes when the next generation begins: after all members have joined,
-    /// or the longest of their rebalance time-outs.
-    /// - Parameter join: its time is filled in here.
+    /// Joins or rejoins a classic group. The service fills in the request's time.
+    ///
+    /// Completes when the next generation begins: after all members have joined, or after their longest rebalance
+    /// time-out.
     public func join(_ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void)
     {
         self.join(join, attempts: Self.joinsMax, completion)
@@ -33,7 +34,7 @@ extension ReplicatedGroups {
             carryOut(command, of: name, at: coordinator) { groups throws(GroupError) in
                 try groups.joinAnswer(group: name.group, member: name.member)
             } completion: { [self] (result: Result<ClassicJoined, RequestError>) in
-                // The next rebalance began before anybody looked at the outcome of this one.
+                // The next rebalance began before this join was answered.
                 guard case .failure(let error) = result, error.isRebalance, attempts > 1 else {
                     return completion(result)
                 }
@@ -42,7 +43,7 @@ extension ReplicatedGroups {
         }
     }
 
-    /// A member asks for its assignment; the group's leader brings everybody's. The answer comes when the leader has.
+    /// Returns a member's assignment once the group's leader has supplied all assignments.
     public func sync(_ sync: ClassicSync, completion: @escaping @Sendable (Result<[UInt8], RequestError>) -> Void) {
         let name = GroupMemberName(group: sync.group, member: sync.memberID)
         lead(sync.group, completion) { groups, leadership -> Result<GroupCommand, RequestError> in
@@ -88,9 +89,9 @@ extension ReplicatedGroups {
         }
     }
 
-    /// A member says that it is alive.
-    /// - Parameter generation: the one that its join has answered.
-    /// - Returns: by `completion`: `rebalanceInProgress` (27) asks the member to join again.
+    /// Keeps a classic member's session alive.
+    ///
+    /// `generation` comes from the join response. The error `rebalanceInProgress` (27) asks the member to rejoin.
     public func heartbeat(
         _ name: GroupMemberName, instanceID: String?, generation: Int32,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -107,8 +108,7 @@ extension ReplicatedGroups {
         }
     }
 
-    /// A member leaves.
-    /// - Parameter leave: its time is filled in here.
+    /// Removes a member from a classic group. The service fills in the request's time.
     public func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(leave.group, completion) { _, leadership in
             var leave = leave
@@ -119,7 +119,7 @@ extension ReplicatedGroups {
 }
 
 extension Leadership {
-    /// A classic member with the present generation was heard of; its commits count too.
+    /// Extends a classic member's session if `generation` is current. Commits count as contact too.
     mutating func noteClassicContact(_ name: GroupMemberName, generation: Int32, in groups: GroupCoordinator) {
         guard let timeout = groups.classicSessionTimeoutMs(of: name, generation: generation) else { return }
         noteContact(name, sessionTimeoutMs: timeout)

@@ -1,19 +1,19 @@
-// Committed offsets on their way into a coordinator's log. Commits that come together are looked at together and posted
-// together, so that hundreds of them cost one thread's wake-up and one log entry. Each is judged and answered by
-// itself.
+// Proposes offset commits. Commits that arrive together are posted together, so hundreds of them cost one thread
+// wake-up and one log entry. Each commit succeeds or fails on its own.
 public import Cluster
 public import ConsumerGroups
 import Synchronization
 
 extension ReplicatedGroups {
-    /// A commit whose topics are found.
+    /// A commit whose topic names are resolved to ids.
     private struct PlacedCommit: Sendable {
-        /// Its place among those that came together.
+        /// The commit's position in the request.
         var place: Int
         var commit: NamedCommit
         var offsets: [OffsetToCommit]
     }
 
+    /// Stores several commits, each one atomically. Completes once, with one result per commit in the same order.
     public func commit(
         _ commits: [NamedCommit], completion: @escaping @Sendable ([Result<Void, RequestError>]) -> Void
     ) {
@@ -56,6 +56,7 @@ extension ReplicatedGroups {
         }
     }
 
+    /// Sets offsets of a group without members, and creates the group if needed.
     public func setOffsets(
         _ offsets: [NamedOffset], of group: String,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -67,7 +68,7 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Finds the topics that are meant; one that was made on another node an instant ago is waited for.
+    /// Resolves topic names to ids. Catches up with the controller if a topic is unknown, because it may be new.
     private func resolve(
         _ offsets: [NamedOffset], _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void,
         _ found: @escaping @Sendable ([OffsetToCommit]) -> Void
@@ -91,7 +92,7 @@ extension ReplicatedGroups {
     }
 }
 
-/// Gathers the answers of commits that came together; whoever brings the last one hands them on.
+/// Collects the results of one request's commits, and completes when the last one arrives.
 private final class CommitAnswers: Sendable {
     private let state: Mutex<(answers: [Result<Void, RequestError>], missing: Int)>
     private let completion: @Sendable ([Result<Void, RequestError>]) -> Void
@@ -114,7 +115,7 @@ private final class CommitAnswers: Sendable {
 
 extension NamedOffset {
     fileprivate func resolved(by directory: any TopicDirectory) throws(RequestError) -> OffsetToCommit {
-        // A negative number in the messages of Kafka's protocol, and in a client that counted down too far.
+        // Such an offset is negative in Kafka's protocol, or comes from an underflow in a client.
         guard offset <= Int64.max else {
             throw RequestError(
                 .invalidRequest("\(topic)-\(partition) can't go on at offset \(offset); give one from 0 on"))

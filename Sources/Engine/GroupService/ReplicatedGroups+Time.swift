@@ -1,5 +1,5 @@
-// What happens to consumer groups because time passes: sessions end, late members are removed, old groups expire,
-// topics disappear. Only leaders act, and only by commands; the stores of all replicas are looked after here too.
+// Periodic tasks of consumer groups: ending sessions, removing late members, expiring old groups and noticing deleted
+// topics. Only leaders do these, and only through commands. Store maintenance runs here on every replica.
 import Cluster
 import ConsumerGroups
 import ReplicatedStore
@@ -7,7 +7,7 @@ import Storage
 import Synchronization
 
 extension ReplicatedGroups {
-    /// Does what is due for the coordinators of this node. Call it every 50 to 100 ms; returns at once.
+    /// Starts the periodic tasks of this node's coordinators. Call it every 50 to 100 ms; returns at once.
     public func poll() {
         for request in early.withLock({ $0.take() }) { request(false) }
         guard !isPolling.exchange(true, ordering: .acquiring) else { return }
@@ -49,7 +49,7 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Writes out what fills the memory of a coordinator's store.
+    /// Runs the pending flushes and compactions of a coordinator's store.
     private func maintain(_ coordinator: Coordinator) {
         do throws(StorageError) {
             while try coordinator.store.performMaintenance() {}
@@ -64,12 +64,12 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Nanoseconds between two looks at how far groups are behind.
+    /// Nanoseconds between lag measurements.
     private static let lagInterval: UInt64 = 10_000_000_000
-    /// Groups that ``lags`` names.
+    /// The maximum number of groups in ``ReplicatedGroups/lags``.
     public static let lagsMax = 100
 
-    /// The groups that are furthest behind, of those that this node coordinates, as of the last ten seconds.
+    /// The groups with the highest lag among those that this node coordinates. Updated every ten seconds.
     public var lags: [GroupLag] { lagging.withLock { $0.groups } }
 
     private func measureLags() {

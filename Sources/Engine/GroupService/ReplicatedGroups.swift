@@ -1,6 +1,6 @@
-// The consumer groups of one node: finds the coordinator of a group, turns requests into proposals, and answers what
-// needs no log entry after a majority has confirmed this leader. A deposed leader must never tell a member that it is
-// alive: the next one counts sessions from its own beginning.
+// The consumer group service of one node. It finds a group's coordinator and turns requests into proposals. A request
+// that needs no log entry is answered after a majority confirms this leader. A deposed leader must never tell a member
+// that it is alive, because the new leader times sessions from its own election.
 public import Cluster
 public import ConsumerGroups
 import Raft
@@ -21,9 +21,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     let lagging = Mutex<(groups: [GroupLag], nextLook: UInt64)>(([], 0))
     let clock: @Sendable () -> UInt64
 
-    /// - Parameters:
-    ///   - blocking: where the coordinators' state is looked at.
-    ///   - clock: nanoseconds of a clock that only goes forward.
+    /// Creates the service. It accesses coordinators on `blocking`; `clock` returns monotonic nanoseconds.
     public init(
         inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64
@@ -35,24 +33,23 @@ public final class ReplicatedGroups: ConsumerGroupService {
         self.blocking = blocking
     }
 
-    /// The coordinator's group runs on this node.
+    /// Registers a coordinator whose Raft group runs on this node.
     public func insert(_ coordinator: Coordinator) { coordinators.withLock { $0[coordinator.group] = coordinator } }
 
-    /// The coordinator's group does not run any more: lets go of its files, for whoever opens or deletes them. Does
-    /// nothing for other groups.
+    /// Closes a stopped coordinator, so that its files can be reopened or deleted. Ignores other groups.
     public func close(_ group: GroupID) {
         guard let coordinator = coordinators.withLock({ $0.removeValue(forKey: group) }) else { return }
         coordinator.failWaiters(Self.opening)
         coordinator.store.close()
     }
 
-    /// Lets go of all files, when the node stops.
+    /// Closes all coordinators when the node stops.
     public func close() {
         failWaiting()
         for coordinator in all { close(coordinator.group) }
     }
 
-    /// Answers the requests that wait for a coordinator or for other members: nobody here will do more for them.
+    /// Fails all requests that wait for a coordinator or for other members.
     public func failWaiting() {
         for request in early.withLock({ $0.take() }) { request(true) }
         for coordinator in all { coordinator.failWaiters(Self.opening) }
@@ -60,7 +57,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     func coordinator(_ group: GroupID) -> Coordinator? { coordinators.withLock { $0[group] } }
 
-    /// Those of this node, by number.
+    /// This node's coordinators, sorted by number.
     var all: [Coordinator] { coordinators.withLock { $0.values.sorted { $0.number < $1.number } } }
 
     /// The term in which this node leads a group; nil when it does not.
@@ -71,9 +68,9 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     // MARK: requests to the leader
 
-    /// Has the leader of a group's coordinator look at a request, where that may block. A coordinator that is just
-    /// being opened or elected is waited for: clients that ask again and again would only delay it.
-    /// - Parameter end: nanoseconds on the clock until which that is done; nil for a new request.
+    /// Runs `decide` on a blocking thread if this node leads the group's coordinator. Waits for a coordinator that is
+    /// opening or electing a leader, because client retries would only delay it.
+    /// - Parameter end: the deadline of that wait, in nanoseconds; nil for a new request.
     func lead<Value: Sendable, Decision: Sendable>(
         _ group: String, until end: UInt64? = nil,
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
@@ -135,7 +132,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     static func proposal(
         _ command: GroupCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) -> Proposal {
-        // Times and sessions are this leader's: another one must be asked anew.
+        // Never forward: the command depends on this leader's time and sessions.
         var proposal = Proposal(payload: command.encoded, mayForward: false, completion: completion)
         proposal.isChecked = true
         return proposal
@@ -154,7 +151,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         inbox.post(.read(coordinator.group, read))
     }
 
-    /// Reads an answer where reading may block.
+    /// Reads an answer on a blocking thread.
     private func answer<Value: Sendable>(
         from coordinator: Coordinator, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable (GroupCoordinator) -> Result<Value, GroupError>
@@ -220,6 +217,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     // MARK: members
 
+    /// Handles a member's heartbeat; epoch 0 joins the group. A pure keep-alive writes no log entry.
     public func heartbeat(
         _ heartbeat: GroupHeartbeat, completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
     ) {
@@ -262,6 +260,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
             "the session of member \(name.member) in group \(name.group) is being ended; ask again in a moment")
     }
 
+    /// Removes a member. With `comesBack`, a static member's partitions stay reserved until its session ends.
     public func leave(
         _ member: GroupMemberName, instanceID: String?, comesBack: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -280,12 +279,14 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     // MARK: groups
 
+    /// Reads a group's committed offsets, including every commit acknowledged before the call.
     public func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
         look(at: group, completion) { .success($0.committedOffsets(of: group)) }
     }
 
+    /// Describes a group, or fails with `groupNotFound`.
     public func describe(
         _ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void
     ) {
@@ -294,10 +295,12 @@ public final class ReplicatedGroups: ConsumerGroupService {
         }
     }
 
+    /// Deletes a group without members, and its offsets.
     public func delete(_ group: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(group, completion) { _, _ in .success(.deleteGroup(group)) }
     }
 
+    /// Lists the groups of this node's coordinators. A coordinator that can't answer is left out.
     public func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
         directory.catchUp { [self] in
             $0.proceed(orFail: completion) { listLocal(completion) }
@@ -316,6 +319,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         }
     }
 
+    /// Returns a topic's name; nil if this node knows no topic with this id.
     public func topicName(_ id: UInt64) -> String? { directory.name(of: id) }
 }
 

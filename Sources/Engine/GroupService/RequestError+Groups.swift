@@ -4,7 +4,7 @@ public import Cluster
 public import ConsumerGroups
 
 extension RequestError.Invalid {
-    /// Kinds from here on are refusals of a coordinator; Kafka's number is added.
+    /// A coordinator's refusal has this raw value plus Kafka's error number.
     private static let firstOfGroups: UInt8 = 128
 
     /// Kafka's error number when a coordinator refused the request; nil for other kinds.
@@ -16,9 +16,9 @@ extension RequestError.Invalid {
 }
 
 extension RequestError {
-    /// A coordinator's refusal.
+    /// Wraps a coordinator's refusal.
     public init(_ error: GroupError) {
-        // Kafka's numbers of groups end at 113; a damaged record has none, and is the storage's trouble.
+        // The Kafka error numbers used here end at 113. A damaged record has none and becomes a storage error.
         if let code = UInt8(exactly: error.code), code < 128 {
             self = .invalid(Invalid(groupErrorCode: code), "\(error)")
         } else {

@@ -7,13 +7,13 @@ public protocol TopicDirectory: AnyObject, Sendable {
     /// The Raft groups of the internal topic by partition; empty while it does not exist.
     var coordinators: [GroupID] { get }
 
-    /// Makes the internal topic, unless somebody has.
+    /// Creates the internal topic if it does not exist.
     func createCoordinators(completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
     /// Waits until this node knows every topic that was created before the call.
     func catchUp(completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
-    /// Who leads a group, or else who can tell; nil when that would be this node itself.
+    /// Returns a group's leader, or else a node that may know it; nil if that would be this node.
     func leader(of group: GroupID) -> MemberAddress?
 
     /// Describes a topic; nil when this node knows none with this name.
@@ -26,8 +26,7 @@ public protocol TopicDirectory: AnyObject, Sendable {
     /// The name of a topic; nil when this node knows none with this id.
     func name(of id: UInt64) -> String?
 
-    /// The ids of all topics, and the newest one that this node can know of: ids grow, and one beyond belongs to a
-    /// topic that was created since.
+    /// The ids of all topics, and the highest id that this node can know. A higher id belongs to a newer topic.
     var topicIDs: (known: Set<UInt64>, newest: UInt64) { get }
 
     /// The first offset of a partition that is not committed; nil when this node does not hold the partition.
@@ -35,7 +34,7 @@ public protocol TopicDirectory: AnyObject, Sendable {
 }
 
 extension Coordinator {
-    /// Partitions of the internal topic. Their number is a part of every group's place and never changes.
+    /// The number of partitions of the internal topic. It determines each group's coordinator, so it never changes.
     public static let count: UInt32 = 16
 
     /// The partition that a group belongs to: FNV-1a of the name's UTF-8, folded to 32 bits, modulo `count`.

@@ -4,22 +4,23 @@
 import Base
 public import Cluster
 
-/// Which write of which client this is.
+/// Identifies one write of one client session.
 public struct WriteSequence: Hashable, Sendable {
-    /// As ``KeyValueService/openSession(completion:)`` gave it.
+    /// The client number from ``KeyValueService/openSession(completion:)``.
     public var client: UInt64
     /// Counts the client's writes from 1. A write that is sent again keeps its number.
     public var sequence: UInt64
     /// The client has the answers of all its writes up to here, so that they can be forgotten. Less than `sequence`.
     public var acknowledged: UInt64
 
+    /// Creates the identifier of a write.
     public init(client: UInt64, sequence: UInt64, acknowledged: UInt64 = 0) {
         self.client = client
         self.sequence = sequence
         self.acknowledged = acknowledged
     }
 
-    /// What is wrong with it, if anything.
+    /// The validation error, if any.
     var problem: RequestError? {
         acknowledged < sequence
             ? nil
@@ -33,24 +34,25 @@ public struct WriteSequence: Hashable, Sendable {
 
 /// Bounds of sessions. The same on every node of a cluster: they decide what is applied.
 public struct SessionLimits: Hashable, Sendable {
-    /// Sessions of one cluster. One more takes the place of the one that was used least recently.
+    /// The maximum number of sessions in a cluster. A further session evicts the least recently used one.
     public var sessionsMax = 4096
-    /// Answers kept for one session; with one more the oldest is forgotten.
+    /// The maximum number of answers kept per session. A further answer evicts the oldest one.
     public var answersMax = 64
-    /// A session that was not used for so long is over. Time runs only while there is a leader, which stamps it.
+    /// The idle time after which a session expires. The leader stamps the time, so it stops while there is none.
     public var idleMillisecondsMax: UInt64 = 3_600_000
+    /// Creates the default limits.
     public init() {}
 }
 
-/// Why an increment was refused: the sentences of ``RequestError/Invalid/notAnInteger``.
+/// The messages of a `notAnInteger` error.
 public enum IncrementRefusal {
-    /// The key holds something else.
+    /// The key's value is not a 64-bit integer.
     public static let notAnInteger = "the value is not an integer of 64 bits; only such can be incremented"
     /// The sum does not fit.
     public static let outOfRange = "the increment would leave the range of 64 bits"
 }
 
-/// What a write was answered, in the form in which it is kept.
+/// The stored answer to a write.
 struct KeptAnswer: Hashable {
     enum Outcome: UInt8 { case success = 0, notAnInteger = 1, outOfRange = 2 }
     var sequence: UInt64

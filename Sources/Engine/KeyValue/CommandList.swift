@@ -1,6 +1,6 @@
-// Commands that are more than plain writes: writes under a session, increments, opening and closing of sessions. An
-// entry of plain writes stays what it was, a write batch; its first eight bytes are 0, and a list's are not, which
-// tells them apart. Docs/Formats/key-value-commands.md has the layout. Decoding trusts nothing.
+// Commands other than plain writes: session writes, increments, counting deletes, and opening and closing sessions. An
+// entry of plain writes is a write batch, whose first eight bytes are 0; a list's are not.
+// Docs/Formats/key-value-commands.md has the layout. Decoding trusts nothing.
 import Base
 import Cluster
 import Storage
@@ -19,14 +19,14 @@ struct KeyValueCommand {
     var action: Action
     var session: WriteSequence?
 
-    /// What all members must be able to read for it.
+    /// The feature level that this command needs.
     var requiredLevel: UInt32 {
         if case .deleteCounting = action { return FeatureLevel.countingDelete }
         if case .openOwnedSession = action { return FeatureLevel.accessControl }
         return 0
     }
 
-    /// What is wrong with it, if anything; what passes can be applied.
+    /// The validation error, if any. A valid command can be applied.
     var problem: RequestError? {
         if let problem = session?.problem { return problem }
         switch action {
@@ -52,7 +52,7 @@ extension KeyValueLimits {
 }
 
 enum CommandList {
-    /// In the place of a write batch's sequence, which is 0 in a log.
+    /// Occupies the position of a write batch's sequence, which is always 0 in the log.
     private static let tag: UInt64 = 1
     /// Tag, count, time.
     static let headerBytes = 20
@@ -61,7 +61,7 @@ enum CommandList {
     private enum Kind: UInt8 {
         case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4, openOwnedSession = 5
     }
-    /// Beside the kind: the command belongs to a session.
+    /// Set in the kind byte if the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
 
     static func isList(_ payload: some Collection<UInt8>) -> Bool {
@@ -118,7 +118,7 @@ enum CommandList {
         bytes.store(littleEndian: length, at: start)
     }
 
-    /// One list out of payloads of both forms.
+    /// Combines command lists and plain write batches into one list.
     static func join(_ payloads: [[UInt8]]) -> [UInt8]? {
         var joined = header(count: 0)
         var count: UInt32 = 0

@@ -1,7 +1,6 @@
-// One entry's list of commands on its way into the store: what each does, whether it was done before, what it is
-// answered. Everything ends up in one write batch, sessions included, so that an entry is applied as a whole or not at
-// all. It reads the store for increments and for deletions that count: one point read for each key, on the host's
-// thread.
+// Executes the commands of one entry and detects repeated session writes. All changes, sessions included, go into one
+// write batch, so the entry is applied atomically. Increments and counting deletes make one point read per key; entries
+// that contain them are applied by a worker, not on the host's thread.
 import Cluster
 import Storage
 
@@ -17,7 +16,7 @@ struct CommandRun {
     private(set) var answers: [Result<UInt64, RequestError>] = []
     /// Slots of sessions that changed, in order.
     private var touched: [Int] = []
-    /// What this entry wrote to keys, for increments behind those writes; nil value: deleted.
+    /// This entry's writes so far, which its later commands must see. A nil value is a deletion.
     private var written: [[UInt8]: [UInt8]?] = [:]
 
     init(machine: KeyValueMachine, index: UInt64, time: UInt64) {
@@ -42,7 +41,7 @@ struct CommandRun {
         answers.append(try execute(command).result)
     }
 
-    /// Writes the sessions that changed behind the writes that changed them.
+    /// Appends the changed sessions to the batch.
     mutating func finish() throws(StorageError) {
         for slot in touched {
             guard let session = machine.sessions[slot] else { continue }

@@ -1,9 +1,9 @@
-// Which commands make the store grow: while the leader's disk is nearly full they are refused, and the others are what
-// makes room.
+// Tells which commands add data. The leader refuses them while its disk is nearly full, but still accepts deletions.
 import Cluster
 import Storage
 
 extension KeyValueMachine {
+    /// Whether the payload contains a put or an increment.
     public func grows(by payload: [UInt8]) -> Bool {
         if CommandList.isList(payload) {
             return CommandList.decode(payload[...])?.commands.contains(where: \.grows) ?? false

@@ -1,6 +1,6 @@
-// The key-value group's state machine: the log's entries are write batches, the store is an LSM tree (or a hash log)
-// that has no log of its own. Never looks at a clock but to stamp what it leads; every replica that applied the same
-// entries holds the same keys and the same sessions.
+// The key-value group's state machine. Entries are write batches or command lists; the store is an LSM tree (or a hash
+// log) without a log of its own. Only the leader reads a clock, to stamp its proposals, so replicas that applied the
+// same entries have the same keys and sessions.
 public import Cluster
 import FileIO
 import Raft
@@ -9,25 +9,28 @@ public import SegmentedLog
 public import Storage
 import Synchronization
 
+/// Applies the key-value group's entries to a store, and deduplicates session writes.
 public final class KeyValueMachine: StateMachine {
     let store: any KeyValueStore
+    /// The results of the last applied command list; empty after a plain write batch.
     private(set) public var answers: [Result<UInt64, RequestError>] = []
     var sessions: SessionTable
-    /// Asked by the host's thread while a worker applies.
+    /// Locked because the host's thread reads it while a worker applies entries.
     private let clusterClock: Mutex<ClusterClock>
-    /// The entry that `sessions` are of, with all before it.
+    /// The last entry that `sessions` reflects.
     private var applied: UInt64
     private var owedNanoseconds: UInt64 = 0
 
+    /// The store that sends and installs snapshots.
     public let snapshotStore: (any SnapshotStore)?
-    /// A snapshot has taken the store's place: `sessions` are those of before.
+    /// `sessions` must be reloaded, after a snapshot or a skipped entry.
     private var mustReadSessions = false
     private let diagnostics: Diagnostics
 
-    /// Reads the sessions out of the store.
-    /// - Parameters:
-    ///   - snapshots: the store's files as the cluster sees them; nil for a store that is never sent.
-    ///   - clock: nanoseconds of a clock that only goes forward; asked only when this node leads.
+    /// Creates the state machine and loads the sessions from the store.
+    ///
+    /// `snapshots` is nil for a store that is never sent. `clock` returns monotonic nanoseconds and is read only while
+    /// this node leads.
     public init(
         store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64
@@ -40,20 +43,25 @@ public final class KeyValueMachine: StateMachine {
         clusterClock = Mutex(ClusterClock(start: sessions.latestTime, clock: clock))
     }
 
-    /// Reads of a store what a machine needs when it starts; throws when it can't.
+    /// Checks that the sessions can be loaded from a store.
     public static func check(_ store: any KeyValueStore) throws(StorageError) {
         _ = try SessionTable(limits: SessionLimits(), store: store)
     }
 
+    /// Key-value entries are command frames.
     public var frameKind: FrameKind { .command }
+    /// The last entry that the store covers.
     public var appliedAtStart: UInt64 { store.applied.index }
+    /// Whether the store asks writers to wait.
     public var needsBackpressure: Bool { store.needsBackpressure }
 
+    /// Returns and resets the throttle delay that the store has asked for, in nanoseconds.
     public func takeWriteDelay() -> UInt64 {
         defer { owedNanoseconds = 0 }
         return owedNanoseconds
     }
 
+    /// Refuses a payload that is malformed or empty, or violates ``KeyValueLimits``.
     public func validate(_ payload: [UInt8]) -> RequestError? {
         if CommandList.isList(payload) {
             guard let list = CommandList.decode(payload[...]), !list.commands.isEmpty else { return Self.unreadable }
@@ -65,6 +73,7 @@ public final class KeyValueMachine: StateMachine {
         return KeyValueLimits.check(batch)
     }
 
+    /// Returns the number of answers that applying a payload produces.
     public func answerCount(of payload: [UInt8]) -> UInt32 {
         if CommandList.isList(payload) {
             return CommandList.decode(payload[...]).map { CommandList.answerCount(of: $0.commands) } ?? 1
@@ -75,35 +84,41 @@ public final class KeyValueMachine: StateMachine {
     private static let unreadable = RequestError.invalid(
         .corruptBatch, "the command is malformed, or of a kind that this version does not know; it wrote nothing")
 
+    /// Combines several payloads into one log entry; nil if one is malformed.
     public func join(_ commands: [[UInt8]]) -> [UInt8]? {
         if commands.contains(where: { CommandList.isList($0) }) { return CommandList.join(commands) }
         var joined = WriteBatch()
         for command in commands {
-            // Commands were checked when they came in; one that is not a batch would be this node's own fault.
+            // Commands were validated on arrival, so a failure here would be a bug in this node.
             guard let batch = try? WriteBatch(validating: command) else { return nil }
             joined.append(contentsOf: batch)
         }
         return joined.bytes
     }
 
+    /// Writes the leader's time into a command list. Plain write batches have no time.
     public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
         guard CommandList.isList(payload) else { return }
         CommandList.stamp(&payload, time: clusterClock.withLock { $0.now(term: term) })
     }
 
+    /// Makes the next command list reload the sessions.
     public func didInstallSnapshot(through index: UInt64) {
         mustReadSessions = true
     }
 
-    /// Bytes that one turn of the host inserts: about a millisecond of it.
+    /// Bytes that the host applies in one turn, which takes about a millisecond.
     static let bytesPerTurn = 64 * 1024
 
+    /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
     public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
         return !CommandList.isList(entry.payload)
             || !mustReadSessions && store.applied.index == applied && !CommandList.readsStore(entry.payload)
     }
 
+    /// Applies an entry atomically and returns its first revision. An unreadable entry is reported and skipped.
+    /// - Throws: `StateMachineFailure` if the store fails.
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         if !answers.isEmpty { answers = [] }
         let position = LogPosition(index: entry.index, term: entry.term)
@@ -129,7 +144,7 @@ public final class KeyValueMachine: StateMachine {
         _ entry: CommittedEntry, at position: LogPosition
     ) throws(StorageError) -> Result<UInt64, RequestError> {
         _ = try store.apply(WriteBatch(), at: position)
-        // Whatever it did to the sessions in memory is taken back.
+        // Reloading undoes the entry's changes to the sessions in memory.
         mustReadSessions = true
         applied = entry.index
         diagnostics.report(.unreadableCommand, "entry \(entry.index) of keyvalue: \(Self.unreadable)")

@@ -8,20 +8,21 @@ public enum ReadConsistency: Hashable, Sendable {
     case linearizable
     /// As linearizable, answered by the leader alone while its lease holds. Rests on clocks of nearly equal speed.
     case lease
-    /// Whatever this node has applied.
+    /// Reads this node's applied state, however old.
     case stale
-    /// As stale, but only on a node that heard its leader within so many milliseconds.
+    /// Bounded staleness: reads the local state if the last contact with the leader is at most this old.
     case bounded(milliseconds: UInt32)
 }
 
 /// Bounds of keys and values.
 public enum KeyValueLimits {
+    /// The maximum size of a key.
     public static let keyBytesMax = 64 * 1024
-    /// A value travels in one Raft entry.
+    /// The maximum size of a value, which must fit in one Raft entry.
     public static let valueBytesMax = 16 * 1024 * 1024
-    /// Keys of one deletion that counts them; each costs a read of the store where it is applied.
+    /// The maximum number of keys in a counting delete. Applying it costs one store read per key.
     public static let keysPerDeleteMax = 1024
-    /// Keys that begin so are the store's own (client sessions); users' keys may not.
+    /// The prefix of internal keys (client sessions). User keys must not start with it.
     public static let reservedPrefix: [UInt8] = [0x00, 0xFF] + Array("strata".utf8) + [0x00]
 }
 
@@ -47,11 +48,12 @@ public enum KeyValueWrite: Hashable, Sendable {
     }
 }
 
-/// The replicated store. On a follower each call is forwarded to the leader.
+/// The replicated key-value store. A follower forwards writes to the leader and serves reads from its own store.
 public protocol KeyValueService: AnyObject, Sendable {
     /// Changes a key.
-    /// - Parameter session: makes it safe to send the same write again: it is applied once, and every attempt gets the
-    ///   first one's answer. nil: an attempt whose answer was lost may have been applied.
+    ///
+    /// With a `session`, retries are safe: the write is applied once, and every attempt gets the first answer. Without
+    /// one, an attempt whose answer was lost may have been applied.
     func write(
         _ write: KeyValueWrite, session: WriteSequence?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
@@ -63,7 +65,7 @@ public protocol KeyValueService: AnyObject, Sendable {
     /// Opens a session whose client number names its owner, if there is one.
     func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
-    /// Ends a session; one that is unknown is ended already.
+    /// Closes a session. Closing an unknown session succeeds.
     func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
     /// Reads a key; nil when it does not exist.

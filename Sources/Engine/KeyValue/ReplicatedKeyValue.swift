@@ -3,18 +3,20 @@
 public import Cluster
 public import Storage
 
+/// The key-value service of one node, backed by a Raft group.
 public final class ReplicatedKeyValue: KeyValueService {
     private let inbox: HostInbox
     private let store: (any KeyValueStore)?
     private let blocking: any BlockingExecutor
 
-    /// - Parameter store: nil while the group is out of service on this node.
+    /// Creates the service. `store` is nil while the group is out of service on this node.
     public init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
         self.inbox = inbox
         self.store = store
         self.blocking = blocking
     }
 
+    /// Validates and proposes a write. With a `session`, a retry is applied only once.
     public func write(
         _ write: KeyValueWrite, session: WriteSequence?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
@@ -31,7 +33,7 @@ public final class ReplicatedKeyValue: KeyValueService {
             } catch {
                 return completion(.failure(.invalid(.valueTooLong, "\(error)")))
             }
-            // A plain write stays what the log and the store take as it is.
+            // A plain write is proposed as a bare batch, which the log and the store use unchanged.
             guard session != nil else { return propose(batch.bytes, completion) }
             action = .write(batch)
         }
@@ -39,10 +41,12 @@ public final class ReplicatedKeyValue: KeyValueService {
         propose(CommandList.encode([command]), requiring: command.requiredLevel, completion)
     }
 
+    /// Opens a session without an owner, and completes with its client number.
     public func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
         openSession(of: nil, completion: completion)
     }
 
+    /// Opens a session whose client number names its owner, if there is one.
     public func openSession(
         of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
@@ -50,10 +54,12 @@ public final class ReplicatedKeyValue: KeyValueService {
         propose(CommandList.encode([command]), requiring: command.requiredLevel, completion)
     }
 
+    /// Closes a session. Closing an unknown session succeeds.
     public func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
         propose(CommandList.encode([KeyValueCommand(action: .closeSession(client: client))]), completion)
     }
 
+    /// Reads a key from the local store once it meets the requested consistency; nil if the key does not exist.
     public func get(
         key: [UInt8], consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
@@ -90,7 +96,7 @@ public final class ReplicatedKeyValue: KeyValueService {
                 }))
     }
 
-    /// One command in whichever form.
+    /// Proposes one command, encoded as a write batch or a command list.
     private func propose(
         _ payload: [UInt8], requiring level: UInt32 = 0,
         _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
@@ -114,7 +120,7 @@ extension WriteBatch {
 }
 
 extension KeyValueLimits {
-    /// What is wrong with a key or a value, if anything.
+    /// Returns an error if the key is empty, too long or reserved, or if the value is too long.
     public static func check(key: [UInt8], value: [UInt8] = []) -> RequestError? {
         if key.isEmpty { return .invalid(.emptyKey, "the key is empty; give one of 1 to \(keyBytesMax) bytes") }
         if key.count > keyBytesMax {

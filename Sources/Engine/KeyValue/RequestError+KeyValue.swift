@@ -2,11 +2,13 @@
 public import Cluster
 
 extension RequestError.Invalid {
+    /// The key is empty.
     public static let emptyKey = Self(rawValue: 16)
+    /// The key is too long, or a counting delete has no keys or too many.
     public static let keyTooLong = Self(rawValue: 17)
-    /// The key lies where the store keeps its own records.
+    /// The key starts with the reserved prefix.
     public static let reservedKey = Self(rawValue: 26)
-    /// The value can't be incremented: it is no decimal number of 64 bits, or the sum is none.
+    /// The value is not a decimal 64-bit integer, or the increment overflows.
     public static let notAnInteger = Self(rawValue: 27)
     /// The client's session is unknown or over.
     public static let sessionExpired = Self(rawValue: 28)

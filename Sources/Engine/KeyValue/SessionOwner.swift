@@ -1,6 +1,6 @@
-// Ties a session to the user who opened it. Client numbers are easy to guess, and whoever writes in another's session
-// can read its answers or have its next write acknowledged without being applied. So a client number names its owner,
-// and front ends compare it with the caller. Numbers must stay below 2^53, which JSON readers hold exactly.
+// Ties a session to the user who opened it. Client numbers are easy to guess. An attacker who writes in another user's
+// session could read its answers, or make its next write succeed without being applied. So a client number encodes its
+// owner, and front ends compare that with the caller. Numbers stay below 2^53 to be exact in JSON.
 public import Cluster
 
 /// The owner of a session, in bits 37 to 52 of its client number.

@@ -1,6 +1,6 @@
-// All sessions of the key-value group, in memory for the machine's use and in the store for good. They live in numbered
-// slots, lowest first, so that loading them is a bounded number of point reads whatever the engine. It must be the same
-// on every replica: no clock of its own, no order of a hash table.
+// All sessions of the key-value group, cached in memory and persisted in the store. Sessions fill numbered slots from
+// 0, so loading takes a bounded number of point reads with any engine. The table must be equal on all replicas, so it
+// never depends on a local clock or on hash table order.
 import Base
 import Storage
 
@@ -9,14 +9,14 @@ struct SessionTable {
     private var slots: [ClientSession?] = []
     private var slotByClient: [UInt64: Int] = [:]
 
-    /// Slots that a store may say it has: each costs a point read when it is opened.
+    /// The highest slot count accepted from a store. Loading costs one point read per slot.
     static let slotsMax: UInt64 = 1 << 16
 
     init(limits: SessionLimits) {
         self.limits = limits
     }
 
-    /// Reads what the store holds.
+    /// Loads the sessions from a store.
     init(limits: SessionLimits, store: any KeyValueStore) throws(StorageError) {
         self.init(limits: limits)
         guard let stored = try store.get(Self.countKey) else { return }
@@ -52,13 +52,13 @@ struct SessionTable {
 
     mutating func update(_ slot: Int, _ body: (inout ClientSession) -> Void) {
         guard var session = slots[slot] else { return }
-        // Out of its place while it changes, so that its answers are not copied.
+        // Drop the stored reference during the mutation, to avoid a copy-on-write of the answers.
         slots[slot] = nil
         body(&session)
         slots[slot] = session
     }
 
-    /// Makes room and opens a session; its record and what gives way go into `batch`.
+    /// Opens a session, evicting another one if needed, and adds its record to `batch`.
     mutating func open(
         client: UInt64, index: UInt64, time: UInt64, into batch: inout WriteBatch
     ) throws(StorageError) {
@@ -85,7 +85,7 @@ struct SessionTable {
         try batch.delete(key: Self.key(slot))
     }
 
-    /// The lowest slot that is empty or whose session is over; a new one; or the least recently used one's.
+    /// Returns the lowest empty or expired slot, else a new slot, else the least recently used one.
     private mutating func freeSlot(at time: UInt64) -> Int {
         if let free = slots.firstIndex(where: { $0.map { isOver($0, at: time) } ?? true }) { return free }
         if slots.count < limits.sessionsMax {

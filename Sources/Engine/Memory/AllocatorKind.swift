@@ -1,7 +1,7 @@
-// Who gives the engine its large pieces of memory. A runtime switch, so that a measurement can compare them in one
-// build; nothing outside this module may depend on which one is on.
+// The allocator is a runtime option, so that a benchmark can compare allocators in one build. Nothing outside this
+// module may depend on the choice.
 
-/// The memory switch of server and lab.
+/// The allocator that serves the engine's large allocations.
 public enum AllocatorKind: String, CaseIterable, Sendable, Hashable {
     /// Own anonymous mappings, aligned to and advised for 2 MiB pages.
     case arena
@@ -11,17 +11,20 @@ public enum AllocatorKind: String, CaseIterable, Sendable, Hashable {
     case system
 }
 
-/// Memory that could not be had.
+/// An allocation failed, or an allocator could not be set up.
 public struct MemoryError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Bytes asked for; 0 when the allocator itself could not be set up.
     public var bytes: Int
+    /// The allocator that failed.
     public var allocator: AllocatorKind
 
+    /// Creates an error for a failed request of `bytes` bytes.
     public init(bytes: Int, allocator: AllocatorKind) {
         self.bytes = bytes
         self.allocator = allocator
     }
 
+    /// A message that names the allocator and suggests a remedy.
     public var description: String {
         bytes == 0
             ? "the \(allocator.rawValue) allocator could not be set up; choose another one"

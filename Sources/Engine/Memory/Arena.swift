@@ -1,6 +1,6 @@
-// One contiguous piece of memory handed out front to back and freed as a whole. Places are named by 32-bit numbers of
-// 8-byte units, half the size of a pointer. It must never move or reuse a byte before it is released, because readers
-// follow its numbers without a lock.
+// One contiguous region, allocated front to back and freed as a whole. Allocations are addressed by 32-bit offsets in
+// 8-byte units, half the size of a pointer. The arena must never move or reuse a byte while it has readers, because
+// they follow offsets without a lock.
 public import Synchronization
 
 /// A bump allocator over one reservation. One thread allocates; any thread may read what was published to it.
@@ -57,7 +57,7 @@ public struct Arena: ~Copyable, @unchecked Sendable {
         return UInt32(truncatingIfNeeded: start)
     }
 
-    /// The address of a place.
+    /// Converts an offset in units to an address.
     @inlinable
     public func address(of offset: UInt32) -> UnsafeMutableRawPointer {
         base + Int(offset) &<< 3

@@ -1,21 +1,20 @@
-// Pieces of some kilobytes, as a block cache holds by the thousand, from the allocator that was chosen. Each carries in
-// front of it who it came from, so that whoever frees it need not know. It must never hand a piece out twice, and never
-// take one allocator's memory for another's.
+// Allocates chunks of a few kilobytes, such as cached blocks. A header before each chunk names its allocator, so the
+// code that frees it need not know. A chunk must never be handed out twice or returned to the wrong allocator.
 internal import CEngine
 internal import CJemalloc
 internal import Synchronization
 
-/// A piece of memory that knows its allocator. Any thread may free what another allocated.
+/// Allocates chunks of memory that record their allocator. Any thread may free a chunk.
 public enum MemoryPiece {
     /// Alignment of everything handed out.
     public static let alignment = 64
-    /// Stands in front of each piece.
+    /// The size of the header before each chunk.
     private static let headerBytes = 64
     private static let heldOffset = 0
     private static let kindOffset = 8
 
     /// Hands out at least `bytes` bytes of undefined content.
-    /// - Throws: ``MemoryError`` when there are none.
+    /// - Throws: ``MemoryError`` if the allocator is out of memory.
     public static func allocate(bytes: Int, from kind: AllocatorKind) throws(MemoryError) -> UnsafeMutableRawPointer {
         let wanted = bytes + headerBytes
         let base: UnsafeMutableRawPointer?
@@ -29,7 +28,7 @@ public enum MemoryPiece {
             base = held == 0 ? nil : mallocx(wanted, PageSource.jemallocPieceFlags)
             MemoryCounters.shared.add(.jemalloc, .block, live: 0, mapped: held)
         case .system:
-            // glibc's own header, and what aligning costs in the mean.
+            // Includes glibc's header and the average alignment padding.
             held = (wanted + 16 + alignment / 2 + 15) & ~15
             base = __libc_memalign(alignment, wanted)
             MemoryCounters.shared.add(.system, .block, live: 0, mapped: held)
@@ -41,7 +40,7 @@ public enum MemoryPiece {
         return base + headerBytes
     }
 
-    /// Takes back what ``allocate(bytes:from:)`` gave.
+    /// Frees a chunk from ``MemoryPiece/allocate(bytes:from:)``.
     public static func free(_ piece: UnsafeMutableRawPointer) {
         let base = piece - headerBytes
         let held = heldBytes(piece)
@@ -54,11 +53,12 @@ public enum MemoryPiece {
         }
     }
 
-    /// What a piece takes of its allocator, rounding and header included.
+    /// Returns the bytes that a chunk occupies in its allocator, including rounding and header.
     public static func heldBytes(_ piece: UnsafeRawPointer) -> Int {
         (piece - headerBytes).load(fromByteOffset: heldOffset, as: Int.self)
     }
 
+    /// Returns the allocator that a chunk came from. Traps if the chunk's header is invalid.
     public static func allocator(of piece: UnsafeRawPointer) -> AllocatorKind {
         switch (piece - headerBytes).load(fromByteOffset: kindOffset, as: Int.self) {
         case number(.arena): .arena
@@ -68,7 +68,7 @@ public enum MemoryPiece {
         }
     }
 
-    /// Words that other memory hardly holds, so that a wrong pointer is noticed.
+    /// Magic numbers that make a wrong pointer detectable.
     private static func number(_ kind: AllocatorKind) -> Int {
         switch kind {
         case .arena: 0x5354_5241_4d45_4d01
@@ -78,16 +78,15 @@ public enum MemoryPiece {
     }
 }
 
-/// The arena's pieces: slabs of huge pages cut into sizes 64 bytes apart, and a list of free pieces for each size. A
-/// slab is never given back, as its pieces are soon used again; what is larger than the largest size is a mapping of
-/// its own.
+/// The arena's slab allocator: huge pages split into size classes 64 bytes apart, with one free list per class. Slabs
+/// are never unmapped, because their chunks are soon reused. A request above the largest class gets its own mapping.
 private enum PieceClasses {
     private static let step = 64
     private static let pieceBytesMax = 32 << 10
 
     private struct State: @unchecked Sendable {
         // @unchecked: touched only with the lock held.
-        /// First free piece of each size; its first word names the next one.
+        /// The head of each class's free list. A free chunk's first word points to the next one.
         var free = [UnsafeMutableRawPointer?](repeating: nil, count: pieceBytesMax / step + 1)
         var slab: UnsafeMutableRawPointer?
         var slabLeft = 0
@@ -112,7 +111,7 @@ private enum PieceClasses {
                 return UInt(bitPattern: piece)
             }
             if state.slabLeft < held {
-                // The rest serves as pieces of its own size.
+                // The slab's remainder becomes one free chunk.
                 if let slab = state.slab, state.slabLeft >= step { push(slab, state.slabLeft, &state) }
                 guard let slab = PageSource.map(bytes: PageSource.hugePageBytes) else { return nil }
                 MemoryCounters.shared.add(.arena, .block, live: 0, mapped: PageSource.hugePageBytes)
@@ -131,7 +130,7 @@ private enum PieceClasses {
             MemoryCounters.shared.add(.arena, .block, live: 0, mapped: -held)
             return PageSource.unmap(base, bytes: held)
         }
-        // The address crosses into the lock as a number: a pointer may not.
+        // Pointers are not Sendable, so the address enters the lock as an integer.
         let address = UInt(bitPattern: base)
         state.withLock { state in
             guard let base = UnsafeMutableRawPointer(bitPattern: address) else { return }

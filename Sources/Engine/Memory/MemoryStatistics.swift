@@ -1,9 +1,9 @@
-// How much memory each allocator has handed out, and for what: the numbers behind `/metrics` and behind every statement
-// about the budget. Updated where large pieces change hands, so it costs nothing on hot paths; it decides nothing.
+// Counts allocated memory by allocator and purpose, for `/metrics` and for checking the budget. Only allocations of
+// kilobytes and more update the counters. No decision depends on them.
 internal import CJemalloc
 internal import Synchronization
 
-/// What memory from ``PageSource`` and ``MemoryPiece`` is for.
+/// The purpose of memory from ``PageSource`` or ``MemoryPiece``.
 public enum MemoryUse: Int, CaseIterable, Sendable, Hashable {
     /// Memtables of the tree.
     case memtable
@@ -13,11 +13,12 @@ public enum MemoryUse: Int, CaseIterable, Sendable, Hashable {
     case keyIndex
     /// Blocks of tables: cached, pinned (indexes and filters), and being read.
     case block
-    /// Pieces of a snapshot on their way to the disk.
+    /// Snapshot chunks that wait to be written to disk.
     case snapshot
+    /// Memory without a declared purpose.
     case other
 
-    /// As labels have it.
+    /// The value used in metric labels.
     public var name: String {
         switch self {
         case .memtable: "memtable"
@@ -32,15 +33,16 @@ public enum MemoryUse: Int, CaseIterable, Sendable, Hashable {
 
 /// One allocator's memory for one use, in this process, now.
 public struct MemoryStatistics: Sendable, Hashable {
+    /// The allocator that provided the memory.
     public var allocator: AllocatorKind
+    /// The memory's purpose.
     public var use: MemoryUse
     /// Bytes handed out and not taken back.
     public var liveBytes: Int
-    /// Bytes of address space taken from the kernel or the allocator for them, with rounding and what waits for its
-    /// next use. Pages that were never touched are counted and cost nothing.
+    /// Bytes of reserved address space, including rounding, free lists and untouched pages, which use no memory.
     public var mappedBytes: Int
 
-    /// Every pair that was ever used.
+    /// The statistics of every combination of allocator and purpose that this process has used.
     public static var all: [MemoryStatistics] {
         AllocatorKind.allCases.flatMap { kind in
             MemoryUse.allCases.compactMap { use in
@@ -53,16 +55,18 @@ public struct MemoryStatistics: Sendable, Hashable {
     }
 }
 
-/// The process's `malloc`, which is jemalloc where it is linked: what Swift's own objects and arrays live in.
+/// Statistics of jemalloc, which serves `malloc`, and so Swift's objects and arrays, where it is linked.
 public struct MallocStatistics: Sendable, Hashable {
+    /// Bytes that the process has allocated (`stats.allocated`).
     public var allocatedBytes: Int
+    /// Bytes in the allocator's active mappings (`stats.mapped`).
     public var mappedBytes: Int
     /// Pages that the allocator holds in memory, also those that nobody uses at the moment.
     public var residentBytes: Int
 
-    /// Nil when jemalloc was built without statistics.
+    /// Reads the current statistics; returns nil if jemalloc was built without them.
     public static func read() -> MallocStatistics? {
-        // The numbers stand still until the epoch is moved (jemalloc(3)).
+        // jemalloc refreshes its statistics only when the epoch advances (jemalloc(3)).
         var epoch: UInt64 = 1
         guard mallctl("epoch", nil, nil, &epoch, MemoryLayout<UInt64>.size) == 0,
             let allocated = number("stats.allocated"), let mapped = number("stats.mapped"),

@@ -1,6 +1,5 @@
-// Gives and takes back large pieces of memory (memtables, block buffers) from the allocator that was chosen. It is for
-// pieces of kilobytes and more: small objects belong into an Arena made of one such piece. It must never fall back
-// from one allocator to another, because then a measurement would carry the wrong label.
+// Allocates and frees large regions, such as memtables and indexes. Small objects belong in an Arena built on one
+// region. It must never fall back to another allocator, because a measurement would then carry the wrong label.
 internal import CEngine
 internal import CJemalloc
 internal import Glibc
@@ -12,10 +11,12 @@ public struct PageSource: Sendable, Hashable {
     /// Mappings of at least this many bytes are aligned to it, so that the kernel can back them with huge pages.
     public static let hugePageBytes = 2 << 20
 
+    /// The allocator that this source uses.
     public let kind: AllocatorKind
-    /// Under what ``MemoryStatistics`` counts it.
+    /// The purpose under which ``MemoryStatistics`` counts this source's allocations.
     public private(set) var use = MemoryUse.other
 
+    /// Creates a source that uses the given allocator.
     /// - Throws: ``MemoryError`` when jemalloc refuses to create its arena.
     public init(_ kind: AllocatorKind) throws(MemoryError) {
         self.kind = kind
@@ -52,7 +53,7 @@ public struct PageSource: Sendable, Hashable {
         return address
     }
 
-    /// Takes back what ``allocate(bytes:)`` gave; `bytes` must be the number asked for.
+    /// Frees an allocation of this source. `bytes` must be the size that was requested.
     public func release(_ address: UnsafeMutableRawPointer, bytes: Int) {
         MemoryCounters.shared.add(kind, use, live: -bytes, mapped: -Self.takenBytes(bytes, kind))
         switch kind {
@@ -62,7 +63,7 @@ public struct PageSource: Sendable, Hashable {
         }
     }
 
-    /// What an allocation takes of its allocator.
+    /// The bytes that an allocation occupies in its allocator.
     private static func takenBytes(_ bytes: Int, _ kind: AllocatorKind) -> Int {
         switch kind {
         case .arena: mappedBytes(bytes)
@@ -107,6 +108,6 @@ public struct PageSource: Sendable, Hashable {
     /// MALLOCX_ARENA | MALLOCX_TCACHE_NONE | MALLOCX_LG_ALIGN(12): macros that Swift can't import.
     private static let jemallocFlags = (Int32(bitPattern: jemallocArena ?? 0) + 1) << 20 | 1 << 8 | 12
 
-    /// The same arena for pieces of kilobytes: MALLOCX_LG_ALIGN(6).
+    /// The same arena with MALLOCX_LG_ALIGN(6), for `MemoryPiece`.
     static let jemallocPieceFlags = (Int32(bitPattern: jemallocArena ?? 0) + 1) << 20 | 1 << 8 | 6
 }

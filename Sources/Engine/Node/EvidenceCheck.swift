@@ -1,17 +1,15 @@
-// Holds the files of a node that is not running against each other, as opening them would: what state files and the
-// registry say against what the logs hold. It reads only.
+// Compares a stopped node's state files and registry with its logs, as opening them would. It never writes.
 import Broker
 import Cluster
 public import FileIO
 import Raft
 public import SegmentedLog
 
-/// What the files of a data folder say of each other.
+/// Checks that the files of a data folder are consistent with each other.
 public enum EvidenceCheck {
-    /// What does not fit, one sentence each; empty for a folder that is no node's.
-    /// - Parameters:
-    ///   - directory: the data folder.
-    ///   - logs: what ``SegmentedLog/verifyAll(below:fileSystem:)`` found there.
+    /// Returns one sentence per inconsistency; none if `directory` is not a node's data folder.
+    ///
+    /// `logs` is the result of `SegmentedLog.verifyAll(below:fileSystem:)` for that folder.
     public static func contradictions(
         in directory: String, logs: [SegmentedLog.Verification], fileSystem: any FileSystem
     ) throws(NodeError) -> [String] {
@@ -40,7 +38,7 @@ public enum EvidenceCheck {
         return found
     }
 
-    /// The controller's state must be whole and reach to where its log begins.
+    /// The controller's state must be intact and cover all entries before its log's start.
     private static func controllerProblem(
         in folder: String, _ fileSystem: any FileSystem
     ) throws(NodeError) -> String? {
@@ -77,7 +75,7 @@ public enum EvidenceCheck {
         return membersProblem("\(raft)/\(name).members", term: record.term, lastIndex: last, fileSystem)
     }
 
-    /// The list of a group's members is written before the group runs, so one that has had a term has it.
+    /// The membership file is written before a group runs, so it must exist if the term is above 0.
     private static func membersProblem(
         _ path: String, term: UInt64, lastIndex: UInt64, _ fileSystem: any FileSystem
     ) -> String? {

@@ -1,6 +1,6 @@
-// How many partitions a node may hold: each keeps files open, and a node that has used up its descriptors can neither
-// accept a connection nor roll a log. A topic beyond the budget of the controller's leader is refused; a node with a
-// smaller budget holds what fits and says of each other partition why it is out of service there.
+// Limits the partitions of a node. Each keeps files open, and a node without free descriptors can neither accept a
+// connection nor roll a log. The controller's leader refuses a topic beyond its own budget. A node with a smaller
+// budget opens as many partitions as fit and reports the others as out of service.
 import Cluster
 import Synchronization
 
@@ -9,8 +9,9 @@ public final class GroupBudget: Sendable {
     /// Descriptors that an open group keeps: the newest segment of its log, and its term and vote.
     public static let descriptorsPerGroup = 2
 
-    /// Partitions that fit into a limit of descriptors; a quarter of them, at least 256, is kept for connections,
-    /// tables of the store, and files that are read.
+    /// Returns how many partitions fit in a file descriptor limit.
+    ///
+    /// A quarter of the descriptors, at least 256, is reserved for connections, store tables and files being read.
     public static func partitions(within descriptors: UInt64) -> Int {
         let kept = max(descriptors / 4, 256)
         return Int(clamping: (descriptors - min(kept, descriptors)) / UInt64(descriptorsPerGroup))
@@ -23,7 +24,7 @@ public final class GroupBudget: Sendable {
         self.groupsMax = groupsMax
     }
 
-    /// Takes a place for a group, once; false when none is left.
+    /// Reserves a slot for a group unless it has one; false if none is left.
     func admit(_ group: GroupID) -> Bool {
         guard let groupsMax else { return true }
         return open.withLock { open in
@@ -38,7 +39,7 @@ public final class GroupBudget: Sendable {
         open.withLock { _ = $0.remove(group) }
     }
 
-    /// Why a group is out of service that found no place.
+    /// The outage reason for a group that was not admitted.
     var refusal: String {
         "this node may hold \(groupsMax ?? 0) partitions by its limit of open files; raise it (ulimit -Hn, "
             + "LimitNOFILE) and "

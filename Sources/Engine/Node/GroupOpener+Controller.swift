@@ -1,6 +1,6 @@
-// Opening of the controller's group: its log, and the file with its state, which covers the entries that the log has no
-// more. The two are held against each other: the log must go on where the state ends. A state that is lost is made anew
-// from a log that begins with the first entry; else both are rebuilt from the peers, or refused. Blocks.
+// Opens the controller's log and its state file, which covers the compacted entries. The log must continue where the
+// state ends. A lost state is rebuilt from the log if that starts at entry 1. Otherwise both are rebuilt from the
+// peers; without peers, opening fails. Blocks.
 import Broker
 import Cluster
 import FileIO
@@ -33,7 +33,7 @@ extension GroupOpener {
             group: group)
     }
 
-    /// The log, and the state that it goes on from; nil where it begins with the first entry.
+    /// Opens the log and loads the saved state. With a nil state, the log is replayed from entry 1.
     private func openWithState(_ files: GroupFiles) throws(NodeError) -> (OpenedGroup, ControllerSnapshot?) {
         let group = try open(files)
         let folder = directory(of: files)
@@ -83,8 +83,8 @@ extension GroupOpener {
             ? nil : "its log has another entry \(state.index) than its state covers: one of them is another cluster's"
     }
 
-    /// Partitions that this node was given once and has files of, and that the controller's state gives to others. The
-    /// commands by which it lost them were perhaps cut off the log before the files were deleted.
+    /// Finds partitions that have files here but are no longer assigned to this node. The commands that removed them
+    /// may have been compacted away before the files were deleted.
     func leftovers(beside state: ControllerState, on node: NodeID) throws(NodeError) -> [HeldPartition] {
         let held = state.records.flatMap { topic in
             (0..<topic.partitionCount).compactMap { HeldPartition($0, of: topic, on: node) }
@@ -92,7 +92,7 @@ extension GroupOpener {
         let names = Set(registry.names)
         let left = names.subtracting(held.map(\.stem) + ["controller", "keyvalue"]).sorted()
         guard !left.isEmpty else { return [] }
-        // These folders are those of later topics with the same names.
+        // These folders belong to newer topics with the same names.
         let taken = Set(held.filter { names.contains($0.stem) }.map(\.title))
         let owners = try onDisk { () throws(FileIOError) in
             var owners: [LogOwner] = []

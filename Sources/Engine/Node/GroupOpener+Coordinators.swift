@@ -1,5 +1,5 @@
-// Opening of the coordinators of consumer groups, which are partitions of an internal topic whose state is in a store.
-// Their stores are small, and there are many on a node: each gets little memory. Blocks.
+// Opens consumer group coordinators: the partitions of an internal topic, each with a store. A node has many of these
+// small stores, so each gets little memory. Blocks.
 import Cluster
 import ConsumerGroups
 import FileIO
@@ -9,11 +9,11 @@ import SegmentedLog
 import Storage
 
 extension GroupOpener {
-    /// Bytes of a coordinator's memtable, of which there may be three; pages that were never written take no memory.
+    /// The size of each of a coordinator's up to three memtables. Untouched pages use no memory.
     private static let memtableBytes = 4 << 20
     /// Bytes for memtables and cached blocks of one coordinator.
     private static let memoryBudgetBytes = 16 << 20
-    /// Bytes of log that stay for members that lag: a coordinator's whole state is sent in a moment.
+    /// Bytes of log kept for lagging members. Small, because a coordinator's snapshot is quick to send.
     private static let logRetainedBytes: UInt64 = 16 << 20
 
     struct OpenedCoordinator: Sendable {
@@ -30,7 +30,7 @@ extension GroupOpener {
         stores.lsm.memtableBytes = min(stores.lsm.memtableBytes, Self.memtableBytes)
         stores.lsm.memoryBudgetBytes = Self.memoryBudgetBytes
         stores.lsm.memtableHashIndex = false
-        // Every member has the same engine here, whatever keeps its keys.
+        // Coordinators always use the LSM engine, whichever engine the key-value group uses.
         let place = StorePlace(
             folder: "\(options.directory)/\(partition.title)", engine: .lsm, options: stores,
             logRetainedBytesMax: Self.logRetainedBytes, check: Coordinator.check)

@@ -14,8 +14,8 @@ extension GroupOpener {
     /// Opens the group and adds it to the host. Where its log or its store are damaged and nobody can rebuild them, the
     /// group is out of service and the node serves its topics.
     /// - Returns: the store; nil when the group is out of service.
-    /// - Throws: when term and vote are gone, as for every identity of the node, and when the trouble may pass by
-    ///   itself.
+    /// - Throws: if the term and vote are lost, as for any part of the node's identity, or if the failure may be
+    ///   transient.
     /// - Parameters:
     ///   - initial: the members that the group began with.
     ///   - clock: see ``KeyValueMachine/init(store:snapshots:limits:diagnostics:clock:)``.
@@ -29,7 +29,7 @@ extension GroupOpener {
         let place = StorePlace(
             folder: options.directory + "/node/keyvalue", engine: options.engine, options: options.storage,
             check: KeyValueMachine.check)
-        // Before anything is changed: without term and vote nothing may be.
+        // This comes first: no file may be changed if the term and vote are lost.
         let state = try openState(of: files)
         let opened: OpenedStore
         do throws(NodeError) {
@@ -46,7 +46,7 @@ extension GroupOpener {
             opened.group.start(.keyValue, on: host, machine: machine, durability: options.durability)
             return opened.store
         } catch {
-            // The store opened, and what it says of its clients' sessions can't be read.
+            // The store opened, but its client sessions can't be read.
             guard error.scope == .group(passes: false) else { throw .storage(error) }
             opened.store.close()
             host.setUnavailable(.keyValue, because: "its store can't be read: \(error)")

@@ -1,6 +1,6 @@
-// The files of partitions: opened many at a time when a topic appears or a node starts, and deleted when the controller
-// has given a partition to others or its topic is gone. What is deleted is renamed first, which decides it: a crash
-// behind that is finished by the next start. Blocks.
+// Opens partitions in batches, at startup and when topics appear. Deletes their files when they move to other nodes or
+// their topic is deleted. A deletion first renames the folder; if the node crashes after that, the next start completes
+// it. Blocks.
 import Broker
 import Cluster
 import FileIO
@@ -9,7 +9,7 @@ import SegmentedLog
 import Synchronization
 
 extension GroupOpener {
-    /// Partitions whose files are made before their names are noted together.
+    /// Partitions opened per registry write.
     private static let partitionsPerNote = 64
 
     struct OpenedPartition: Sendable {
@@ -22,8 +22,8 @@ extension GroupOpener {
         case coordinator(OpenedCoordinator)
     }
 
-    /// Opens partitions; each by itself may fail. Names are noted in the registry, many at a time, before `done` is
-    /// told of any.
+    /// Opens partitions in batches; each partition can fail on its own. A batch is recorded in the registry before it
+    /// is passed to `done`.
     /// - Parameters:
     ///   - damage: see ``open(_:damage:)``.
     ///   - threads: open several at once.
@@ -97,9 +97,8 @@ extension GroupOpener {
         }
     }
 
-    /// Lets the log begin behind a snapshot whose installation a crash interrupted; it may be older, shorter or empty
-    /// until then.
-    /// - Parameter finish: brings the state beside the log to its place.
+    /// Completes a snapshot installation that a crash interrupted. Until then the log may be stale, short or empty.
+    /// - Parameter finish: installs the state file and resets the log.
     func finishInstall(
         _ files: GroupFiles,
         by finish: (SnapshotManifest, SegmentedLog, MembershipFile) throws(SnapshotFailure) -> Void
@@ -127,8 +126,8 @@ extension GroupOpener {
         LogOwner(title: partition.title, group: partition.group, cluster: clusterID)
     }
 
-    /// A node that is given a partition may have held it before, and deleted what it had promised: it gets a vote once
-    /// it has caught up.
+    /// Withholds a new replica's vote until it has caught up. The node may have held the partition before and deleted
+    /// its term, vote and log.
     private func beginWithoutVote(_ files: GroupFiles) throws(NodeError) {
         let state = try openState(of: files)
         var record = state.record
@@ -153,7 +152,7 @@ extension GroupOpener {
             let target = "\(options.directory)/@\(partition.group.rawValue)\(Self.removedSuffix)"
             doomed.append((partition.stem, target))
             try onDisk { () throws(FileIOError) in
-                // A folder that is another group's is none of this one's business.
+                // Never delete a folder that belongs to another group.
                 guard try fileSystem.exists(folder), try owner(of: partition).problem(in: folder, fileSystem) == nil
                 else { return }
                 try fileSystem.rename(folder, to: target)
@@ -164,7 +163,7 @@ extension GroupOpener {
         for partition in partitions { budget.release(partition.group) }
     }
 
-    /// The names go last from the registry, which leads the next start to what is left.
+    /// Deletes the Raft files before the registry names, because the next start uses the names to find leftovers.
     private func finishRemoval(of doomed: [(stem: String, folder: String)]) throws(NodeError) {
         try onDisk { () throws(FileIOError) in
             for (stem, _) in doomed {
@@ -184,8 +183,8 @@ extension GroupOpener {
         for name in names where name.hasPrefix("@") && name.hasSuffix(Self.removedSuffix) {
             let number = "@" + name.dropFirst().dropLast(Self.removedSuffix.count)
             let doomed = "\(options.directory)/\(name)"
-            // A stem has the group's number at its end, or is the title of an old topic's partition, which the folder
-            // tells.
+            // A stem ends with the group's number. For an old topic it is the partition's title, read from the folder's
+            // owner file.
             let title = try onDisk { () throws(FileIOError) in try LogOwner.read(in: doomed, fileSystem)?.title }
             let stems = registry.names.filter { $0.hasSuffix(number) || $0 == title }
             try finishRemoval(of: stems.map { ($0, doomed) })

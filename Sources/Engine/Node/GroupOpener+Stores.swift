@@ -1,7 +1,6 @@
-// Opening of a group whose state is in a store: its store, its log, and what a crash left of a snapshot that was taking
-// their place. Store and log are held against each other: the log must go on where the store's files end. A store that
-// is lost is made anew from the log where that begins with the first entry; else both are rebuilt from the peers, or
-// refused. Blocks.
+// Opens a group's store and log, after completing any interrupted snapshot installation. The log must continue where
+// the store's files end. A lost store is rebuilt from the log if that starts at entry 1. Otherwise both are rebuilt
+// from the peers; without peers, opening fails. Blocks.
 import Cluster
 import FileIO
 import ReplicatedStore
@@ -9,15 +8,15 @@ import SegmentedLog
 import Storage
 
 extension GroupOpener {
-    /// What a group keeps in its store, and how.
+    /// The location and options of a group's store.
     struct StorePlace {
-        /// Holds the store, and what is under way to take its place.
+        /// Holds the store and any incoming snapshot.
         var folder: String
         var engine: StorageEngineKind
         var options: StoreOptions
-        /// Bytes of log that stay at most for members that lag.
+        /// The maximum bytes of log kept for lagging members.
         var logRetainedBytesMax = UInt64.max
-        /// Reads of a store what the group's state machine needs of it; throws when it can't.
+        /// Checks that the group's state machine can load from a store.
         var check: @Sendable (any KeyValueStore) throws(StorageError) -> Void
 
         var storeFolder: String { "\(folder)/\(engine.rawValue)" }
@@ -77,7 +76,7 @@ extension GroupOpener {
         return OpenedStore(store: store, snapshots: snapshots, group: group)
     }
 
-    /// Brings a snapshot that a crash interrupted to its place; the log may be older, shorter or empty until then.
+    /// Completes a snapshot installation that a crash interrupted. Until then the log may be stale, short or empty.
     private func finishInstall(_ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace) throws(NodeError) {
         do {
             guard

@@ -1,7 +1,6 @@
-// Opens a group's files: its log, its hard state, its members. What each of them says of the others is evidence: a
-// replica that holds less than it should is damaged, not new. It is refused by name, or rebuilt from its peers without
-// a vote; no term is ever invented. Used when a node starts and whenever a topic appears. Blocks; never called on the
-// host's thread.
+// Opens a group's log, hard state and membership, and checks them against each other. A replica with missing data
+// counts as damaged, never as new. It is rebuilt from its peers without a vote, or refused with an error that names it;
+// a term is never invented. Used at startup and when a topic appears. Blocks; never called on the host's thread.
 import Broker
 import Cluster
 import FileIO
@@ -13,11 +12,11 @@ struct GroupOpener: Sendable {
     let options: Node.Options
     let fileSystem: any FileSystem
     let registry: GroupRegistry
-    /// Those of the cluster: a replica without peers can't be rebuilt.
+    /// The cluster's members. A replica without peers can't be rebuilt.
     let members: MembershipTable
     let diagnostics: Diagnostics
     let budget: GroupBudget
-    /// Nanoseconds of a clock that only goes forward.
+    /// Returns monotonic nanoseconds.
     let clock: @Sendable () -> UInt64
 
     var raftFolder: String { options.directory + "/node/raft" }
@@ -35,17 +34,17 @@ struct GroupOpener: Sendable {
 
     /// Where a group's files are and what it begins with.
     struct GroupFiles: Sendable {
-        /// Of the group; also the stem of its files below `node/raft`.
+        /// The group's name in the registry, and the base name of its files in `node/raft`.
         var name: String
-        /// Of its log, in the data folder.
+        /// The log's folder, relative to the data folder.
         var folder: String
         /// Segments are named after Raft indexes, for groups whose entries hold no records.
         var isIndexed: Bool
         /// The members that the group began with.
         var initial: GroupMembership
-        /// Size of segments, when not that of all logs.
+        /// Overrides the node's default segment size.
         var segmentBytes: UInt64?
-        /// What people call it.
+        /// The name used in messages.
         var title: String { isIndexed ? name : folder }
     }
 
@@ -69,7 +68,7 @@ struct GroupOpener: Sendable {
         case damaged(SegmentedLogError)
     }
 
-    /// Opens a group whose log is all that it has.
+    /// Opens a group that has no store.
     /// - Parameter damage: found while the group ran; its log is not used again.
     /// - Throws: ``NodeError/refused(replica:why:)`` when it is damaged and can't be rebuilt.
     func open(_ files: GroupFiles, damage: String? = nil) throws(NodeError) -> OpenedGroup {
@@ -89,7 +88,7 @@ struct GroupOpener: Sendable {
 
     // MARK: term and vote
 
-    /// Opens the hard state, or makes the first one of a group that shows no sign of having been here.
+    /// Opens the hard state. Creates it only if nothing shows that the group was on this node before.
     func openState(of files: GroupFiles) throws(NodeError) -> HardStateFile {
         let path = "\(raftFolder)/\(files.name).state"
         do throws(SegmentedLogError) {
@@ -127,7 +126,7 @@ struct GroupOpener: Sendable {
 
     // MARK: log and members
 
-    /// Opens log and members and holds them against the hard state and against each other.
+    /// Opens the log and the membership, and checks them against the hard state and each other.
     func openLog(of files: GroupFiles, _ state: HardStateFile) throws(NodeError) -> Outcome {
         do throws(SegmentedLogError) {
             let record = state.record
@@ -143,11 +142,11 @@ struct GroupOpener: Sendable {
             }
             let history = try members(of: files, log)
             var reached = record
-            // Opening has synced what there is.
+            // Opening has synced the log.
             reached.unsyncedIn = 0
             if !record.isRecovering {
-                // From here on a damaged or shorter end can't look like an interrupted write. The mark and the other
-                // slot follow once the log is idle.
+                // With this floor, later damage at the log's end can't pass for a torn write. The sync marker and the
+                // state file's other slot are written once the log is idle.
                 reached.floor = log.durableEnd
                 if state.mayHaveLostWrites { noteLostWrites(of: files, log, history, in: &reached) }
             }
@@ -162,8 +161,8 @@ struct GroupOpener: Sendable {
         }
     }
 
-    /// The power went while the log had writes that no sync covered. It may lack entries that it acknowledged, so it
-    /// gets no vote until it has caught up; who shares the group with nobody goes on with what is left.
+    /// Handles a power loss with unsynced log writes. The replica may lack entries that it acknowledged, so it can't
+    /// vote until it has caught up. A group's only voter continues with the entries it has.
     private func noteLostWrites(
         of files: GroupFiles, _ log: SegmentedLog, _ history: MembershipHistory, in record: inout HardStateRecord
     ) {
@@ -186,8 +185,8 @@ struct GroupOpener: Sendable {
             directory: directory(of: files), fileSystem: fileSystem, options: logOptions, floor: floor)
     }
 
-    /// The members, from their file and the log. A file that is gone is written anew where the log, which then begins
-    /// with the first entry, shows everything that can be in it.
+    /// Loads the membership from its file and the log. A missing or damaged file is recreated if the log starts at
+    /// entry 1, because the log then holds every membership change.
     private func members(of files: GroupFiles, _ log: SegmentedLog) throws(SegmentedLogError) -> MembershipHistory {
         let file = membershipFile(of: files.name)
         do throws(SegmentedLogError) {
@@ -209,12 +208,12 @@ struct GroupOpener: Sendable {
 
     // MARK: rebuilding
 
-    /// True when others have what this node may have lost.
+    /// Whether the cluster has more than one voter.
     var hasPeers: Bool { members.current.voters.count > 1 }
 
     func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }
 
-    /// Notes that the replica has no vote until it has caught up; durable before anything of its log is made anew.
+    /// Durably records that the replica can't vote until it has caught up. Call it before replacing the log.
     /// - Throws: ``NodeError/refused(replica:why:)`` when there are no peers.
     func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because why: String) throws(NodeError) {
         guard hasPeers else {
@@ -277,7 +276,7 @@ struct GroupOpener: Sendable {
 }
 
 extension HardState {
-    /// As a state file holds it.
+    /// Converts a state file's record.
     init(_ record: HardStateRecord) {
         self.init(
             term: record.term, vote: record.vote == 0 ? nil : NodeID(record.vote), commit: record.commit,

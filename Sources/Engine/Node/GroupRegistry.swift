@@ -1,7 +1,7 @@
-// Which groups were made whole on this node, once: `node/raft/registry`. Without it a group whose files are all gone
-// could not be told from one that is new, and a replica that forgot its vote and its log would start from nothing.
-// Replaced as a whole, with a checksum, before a new group may take part in anything; a name is taken out only when the
-// node deletes its replica, or when an operator accepts that the controller has forgotten it. Blocks.
+// The file `node/raft/registry` lists the groups whose files were completely created on this node. Without it, a
+// replica that lost all its files would look new and would start without its vote and log. The checksummed file is
+// replaced atomically before a new group may run. A name is removed only when the node deletes the replica, or when an
+// operator accepts that the controller has lost it. Blocks.
 import CEngine
 import Cluster
 public import FileIO
@@ -16,7 +16,7 @@ public final class GroupRegistry: Sendable {
     private let path: String
     private let fileSystem: any FileSystem
     private let content: Mutex<Set<String>>
-    /// Held while the file is written; ``content`` only for a look, so that the host's thread may ask.
+    /// Held while the file is written. `content` is locked only briefly, so the host's thread may read it.
     private let writer = Mutex(())
 
     private init(path: String, fileSystem: any FileSystem, names: Set<String>) {
@@ -25,11 +25,12 @@ public final class GroupRegistry: Sendable {
         content = Mutex(names)
     }
 
-    /// Opens the registry of a data folder, making it when the folder is older than registries.
+    /// Opens a data folder's registry, and creates it for a new folder or one from an older version.
     ///
     /// - Parameters:
     ///   - directory: the data folder, whose `node/raft` exists.
     ///   - mustExist: a version that keeps a registry has run over this folder before.
+    ///   - fileSystem: holds the data folder.
     /// - Throws: ``NodeError/refused(replica:why:)`` when it is damaged, or missing though it was there.
     public static func open(
         directory: String, mustExist: Bool, fileSystem: any FileSystem
@@ -40,7 +41,7 @@ public final class GroupRegistry: Sendable {
             return GroupRegistry(path: path, fileSystem: fileSystem, names: names)
         }
         let groups = try statesNames(in: directory, fileSystem)
-        // Older versions wrote state files that say less.
+        // Only versions that keep a registry write a floor into their state files.
         let isNewer = groups.contains {
             HardStateFile.keepsFloor(path: "\(directory)/node/raft/\($0)\(stateSuffix)", fileSystem: fileSystem)
         }
@@ -56,14 +57,14 @@ public final class GroupRegistry: Sendable {
         return groups.sorted()
     }
 
-    /// Whether a group was made whole on this node before.
+    /// Whether a group's files were completely created on this node before.
     public func contains(_ name: String) -> Bool { content.withLock { $0.contains(name) } }
 
     /// All names, sorted.
     public var names: [String] { content.withLock { $0.sorted() } }
 
-    /// Notes groups whose files are all there; durable on return. Must come before they take part in anything.
-    /// - Complexity: O(1) for groups that are known; else two syncs and one write of all names.
+    /// Durably records groups whose files are complete. Call it before the groups run.
+    /// - Complexity: no I/O if all names are known; otherwise two syncs and one write of all names.
     public func note(_ names: [String]) throws(NodeError) { try replace { $0.union(names) } }
 
     /// Forgets groups whose replicas are being deleted; durable on return.

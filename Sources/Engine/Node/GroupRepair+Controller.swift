@@ -1,5 +1,5 @@
-// Acceptance of a loss of the controller's group, whose state is in two places: a file, and the log that goes on where
-// the file ends. Topics are never made up: without the file a log that was cut is of no use.
+// Accepts a data loss in the controller's state file or log. Topics are never guessed: a compacted log is useless
+// without the state file.
 import Broker
 import Cluster
 import FileIO
@@ -43,7 +43,7 @@ extension GroupRepair {
         return report
     }
 
-    /// The state, before anything is changed. Nil where the log has everything.
+    /// Reads the state file before anything is changed. Nil if it is unusable but the log starts at entry 1.
     private static func readState(
         in folder: String, _ fileSystem: any FileSystem
     ) throws(NodeError) -> ControllerSnapshot? {

@@ -1,5 +1,5 @@
-// Acceptance of a loss of a group whose state is in two places: a store, and the log that goes on where the store's
-// files end. What is good of either is kept, and the other is made to fit.
+// Accepts a data loss in a group's store or log. The intact parts are kept and adjusted so that the log continues where
+// the store ends.
 import Cluster
 import FileIO
 import SegmentedLog
@@ -8,12 +8,12 @@ import Storage
 extension GroupRepair {
     /// Lets a group go on with what is left of its store and of its log.
     ///
-    /// A log that lost entries which the store has begins anew behind them. A store that is lost, or older than the
-    /// beginning of its log, goes on there without what stood before. Damaged folders are kept.
+    /// If the log ends before the store does, it restarts after the store's last entry. If the store is lost or ends
+    /// before the log starts, it skips the missing entries. Damaged folders are kept.
     /// - Parameters:
-    ///   - stem: of its files below `node/raft`.
+    ///   - stem: the base name of the group's files in `node/raft`.
     ///   - parent: the folder that holds store and log.
-    ///   - engine: of the store; nil takes the one whose folder is there, and `lsm` when none is.
+    ///   - engine: the store's engine; nil selects the one whose folder exists, or `lsm` if none does.
     static func acceptLoss(
         ofStoreIn parent: String, stem: String, in directory: String, engine: StorageEngineKind?,
         fileSystem: any FileSystem

@@ -1,30 +1,30 @@
-// What an operator can order for a replica that stays closed: to go on with what is left of it. Only where nobody else
-// holds its data, only by name, and never by itself. The damaged log is kept. Blocks; the node must not be running.
+// Lets a refused replica continue with its remaining data. It is meant only for data that no other node holds, and runs
+// only when an operator names the replica. The damaged log is kept. Blocks; the node must not be running.
 import Cluster
 public import FileIO
 import SegmentedLog
 public import Storage
 
-/// Acceptance of a loss.
+/// Repairs a damaged replica offline by accepting the loss of data.
 public enum GroupRepair {
-    /// What was left.
+    /// The outcome of a repair.
     public struct Report: Sendable {
-        /// Entries up to here are there.
+        /// The last entry of the repaired log.
         public var lastIndex: UInt64
-        /// Entries up to here were recorded as durable.
+        /// The last entry that was recorded as durable before the repair.
         public var recordedIndex: UInt64
-        /// Entries that neither a store nor a log holds any more; nil when there are none such.
+        /// The entries missing between the saved state and the log's start, if any.
         public internal(set) var lostFront: ClosedRange<UInt64>?
         /// Where damaged folders are kept.
         public internal(set) var kept: [String] = []
     }
 
-    /// Lets a group's log begin anew with the good frames at its front.
+    /// Rebuilds a replica's log from the intact frames at its start.
     ///
-    /// A missing term and vote are made from the log: right for a lone voter only, which has nobody to contradict.
-    /// - Parameters:
-    ///   - name: as the node names the replica when it refuses it.
-    ///   - engine: of the key-value group's store, where that can't be seen from its folder.
+    /// A missing hard state is derived from the log, which is safe only for a group's sole voter.
+    ///
+    /// `name` is the replica's name from the node's error message. `engine` selects the key-value store's engine if the
+    /// folder does not show it.
     public static func acceptLoss(
         of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
@@ -58,7 +58,7 @@ public enum GroupRepair {
         }
     }
 
-    /// Who the members were must be known from where the log begins.
+    /// Moves the stored membership to the log's start if its index lies outside the log.
     static func fitMembers(
         _ stem: String, in directory: String, to log: SegmentedLog, _ fileSystem: any FileSystem
     ) throws(SegmentedLogError) {
@@ -69,7 +69,7 @@ public enum GroupRepair {
         }
     }
 
-    /// Records that the group's log is what `log` holds. A missing term and vote are made from it.
+    /// Updates the hard state to match the repaired log, and creates it if it is missing.
     static func settle(
         _ stem: String, in directory: String, on log: SegmentedLog, fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> Report {

@@ -52,7 +52,7 @@ final class GroupTopics: TopicDirectory {
 
     func leader(of group: GroupID) -> MemberAddress? {
         if let leader = statuses.leader(of: group) { return leader == node ? nil : members.address(of: leader) }
-        // Whoever holds the group knows its leader. A holder that has yet to open it asks nobody, least of all itself.
+        // Redirect to a replica, which knows the leader. A node that is itself a replica does not redirect.
         let replicas = record?.partitions.first { $0.group == group }?.replicas ?? []
         guard statuses.status(of: group) == nil, !replicas.contains(node) else { return nil }
         return members.address(of: replicas.first)
@@ -75,7 +75,7 @@ final class GroupTopics: TopicDirectory {
     func name(of id: UInt64) -> String? { topics.record(id: id)?.name }
 
     var topicIDs: (known: Set<UInt64>, newest: UInt64) {
-        // Asked for first: what is applied later can only add to what the table has by then.
+        // Read the index first, so that the table is at least as new as the index.
         let newest = statuses.status(of: .controller)?.appliedIndex ?? 0
         return (topics.ids, newest)
     }

@@ -1,5 +1,4 @@
-// One partition that this node has a replica of, as the controller's log says: what it is called, where its files are,
-// and who shares it.
+// A partition that the controller has assigned to this node: its names, its files and its members.
 import Broker
 import Cluster
 import FileIO
@@ -11,7 +10,7 @@ struct HeldPartition: Hashable, Sendable {
     let group: GroupID
     /// The members with which the group began.
     let initial: GroupMembership
-    /// This node may vote at once: it holds the partition since that was made.
+    /// This node has held the partition since its creation, so it may vote at once.
     let isFounder: Bool
     let hasNumberedFiles: Bool
     /// It coordinates consumer groups; its state is in a store.
@@ -20,7 +19,7 @@ struct HeldPartition: Hashable, Sendable {
     /// Who should belong to the group; nil: all members of the cluster.
     var target: GroupTarget?
 
-    /// Nil when `node` has no part in the partition.
+    /// Nil if the partition is not assigned to `node`.
     init?(_ number: UInt32, of topic: TopicRecord, on node: NodeID) {
         guard topic.isHeld(number, by: node), number < topic.partitionCount else { return nil }
         let record = topic.partitions[Int(number)]
@@ -35,10 +34,10 @@ struct HeldPartition: Hashable, Sendable {
         target = topic.target(of: number)
     }
 
-    /// A partition whose files are here though this node has no part in it.
+    /// Describes a partition that still has files here but is no longer assigned to this node.
     /// - Parameters:
     ///   - stem: its name in the registry.
-    ///   - owners: what folders say of whose they are, for a stem that does not have both name and number.
+    ///   - owners: the folders' owner files, used when the stem lacks the title or the group number.
     init?(leftAs stem: String, owners: [LogOwner]) {
         let parts = stem.split(separator: "@", omittingEmptySubsequences: false)
         var title = String(parts[0])
@@ -61,12 +60,12 @@ struct HeldPartition: Hashable, Sendable {
     }
 
     /// How durable its entries are before this node acknowledges them.
-    /// - Parameter usual: the node's.
+    /// - Parameter usual: the node's configured durability.
     func durability(orElse usual: WriteDurability) -> WriteDurability {
         settings.flush == .sync ? usual : .process
     }
 
-    /// What people call it; also the name of its folder.
+    /// The name used in messages and for its folder.
     var title: String { "\(topic)-\(number)" }
 
     /// The stem of its files below `node/raft`, and its name in the registry.
@@ -75,9 +74,9 @@ struct HeldPartition: Hashable, Sendable {
     /// The longest stem: a file name has 255 bytes, and `.members.tmp` follows.
     private static let stemBytesMax = 255 - ".members.tmp".utf8.count
 
-    /// `events-3@21`; without the name where that would be too long for a file's name, and without the number of the
-    /// group where an older version made the files. No topic has an `@` in its name, and the digits behind the last `-`
-    /// of a partition's name are its number, so that no two are equal.
+    /// Builds a stem such as `events-3@21`. Omits the title if a file name would be too long, and the group number for
+    /// topics from older versions. Stems are unique: topic names contain no `@`, and the digits after a title's last
+    /// `-` are the partition number.
     static func stem(of title: String, group: GroupID, isNumbered: Bool) -> String {
         let stem = isNumbered ? "\(title)@\(group.rawValue)" : title
         return stem.utf8.count <= stemBytesMax ? stem : "@\(group.rawValue)"

@@ -1,6 +1,6 @@
-// Whose log a folder holds: a small file beside the segments. Young logs look alike, so that a folder that was restored
-// to the wrong place would be served as another topic's records. The file is a help for people's mistakes, not a
-// record: where it is missing or not whole, it is written anew. Blocks.
+// A small file beside the segments that names the log's group. Young logs look alike, so without it a folder restored
+// to the wrong place would be served as another topic. It only guards against operator mistakes: a missing or
+// incomplete file is rewritten. Blocks.
 import Cluster
 import FileIO
 import SegmentedLog
@@ -9,14 +9,14 @@ import SegmentedLog
 struct LogOwner {
     private static let fileName = "owner"
 
-    /// What people call the group.
+    /// The partition's name, such as `events-3`.
     var title: String
     var group: GroupID
     var cluster: String
 
     private var line: String { "strata log of \(title) group \(group.rawValue) cluster \(cluster)\n" }
 
-    /// What is wrong with a folder for this group; nil when nothing says that it is another's.
+    /// Returns an error message if the folder's owner file names another group or cluster.
     func problem(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> String? {
         guard let bytes = try fileSystem.readFile("\(folder)/\(Self.fileName)") else { return nil }
         let found = String(decoding: bytes, as: UTF8.self)
@@ -25,7 +25,7 @@ struct LogOwner {
             + "belong"
     }
 
-    /// Whose log the folder says that it holds; nil where it says nothing.
+    /// Reads a folder's owner file; nil if it is missing or malformed.
     static func read(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> LogOwner? {
         guard let bytes = try fileSystem.readFile("\(folder)/\(fileName)") else { return nil }
         let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).map(String.init)
@@ -33,7 +33,7 @@ struct LogOwner {
         return LogOwner(title: words[3], group: GroupID(rawValue: group), cluster: words[7])
     }
 
-    /// Notes the owner where that is not done yet.
+    /// Writes the owner file unless it is already correct.
     func note(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         let path = "\(folder)/\(Self.fileName)"
         let bytes = Array(line.utf8)

@@ -1,4 +1,4 @@
-// What a node says of itself, from the status table; safe from every thread through ``NodeStatusReader``.
+// Builds a node's status from the status table. Safe from every thread.
 public import Cluster
 import Raft
 import Synchronization
@@ -12,6 +12,7 @@ public final class NodeStatusReader: NodeStatusService {
     private let inbox: HostInbox
     private let failure = Mutex<String?>(nil)
 
+    /// Creates a status reader for an open node.
     public init(node: borrowing Node, cluster: FormedCluster, member: Member) {
         statuses = node.statuses
         clusterID = cluster.id
@@ -20,11 +21,12 @@ public final class NodeStatusReader: NodeStatusService {
         self.member = member
     }
 
-    /// The node's storage has failed; reported until the process ends.
+    /// Records a storage failure, which is reported until the process ends.
     public func fail(_ reason: String) {
         failure.withLock { $0 = reason }
     }
 
+    /// Returns the node's health and the Raft status of its key-value group.
     public func status() -> NodeStatus {
         var status = groupStatus
         status.featureLevel = inbox.featureLevel.load(ordering: .relaxed)
@@ -56,13 +58,13 @@ public final class NodeStatusReader: NodeStatusService {
             isLeader: group.role == .leader, isHealthy: trouble == nil, problem: trouble, outages: outages)
     }
 
-    /// Why writes wait for this node's store, when they wait for no good reason.
+    /// The problem to report while the store's maintenance is stalled.
     private var stall: String? {
         guard inbox.counters.maintenanceStalled.load(ordering: .relaxed) != 0 else { return nil }
         return "the store's background work makes no progress, and writes wait for it"
     }
 
-    /// As people know the roles: asking for pre-votes is a part of being a candidate.
+    /// The role's name for users. A pre-candidate is shown as a candidate.
     private static func name(of role: Role) -> String {
         switch role {
         case .follower: "Follower"

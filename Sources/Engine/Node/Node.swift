@@ -16,49 +16,61 @@ public import Storage
 /// Folders below `directory`: `node/controller`, `node/keyvalue/{log,lsm,hashlog}`, `node/raft/*.state`, and
 /// `<topic>-<partition>`.
 public final class Node {
+    /// The configuration of a node.
     public struct Options: Sendable {
         /// The data folder.
         public var directory: String
+        /// The settings of the host that runs the Raft groups.
         public var settings = ClusterHost.Settings()
-        /// How far a log write gets before it counts (DESIGN: quorum + fsync by default).
+        /// How durable a log write must be before this node acknowledges it; fsync by default (see DESIGN).
         public var durability = WriteDurability.power
+        /// The default options of all logs.
         public var log = SegmentedLog.Options()
         /// Which engine keeps the keys; another engine starts from an empty folder and replays the log.
         public var engine = StorageEngineKind.lsm
+        /// The options of the storage engines.
         public var storage = StoreOptions()
-        /// Partitions that this node may hold; nil: as many as there are. Each keeps
-        /// ``GroupBudget/descriptorsPerGroup`` descriptors open.
+        /// The maximum number of partitions on this node; nil: no limit. Each keeps ``GroupBudget/descriptorsPerGroup``
+        /// descriptors open.
         public var partitionsMax: Int?
-        /// Where this node stands, for the placement of replicas; nil: nowhere in particular.
+        /// This node's rack, if any, for replica placement.
         public var rack: String?
         /// Bounds of client sessions; the same on every node of a cluster.
         public var sessions = SessionLimits()
-        /// The folder was run before by a version that keeps a ``GroupRegistry``: then it must be there.
+        /// Whether the ``GroupRegistry`` must exist, because a version that keeps one has used this folder.
         public var expectsRegistry = false
-        /// Differs between starts; the simulator makes it from its own seed.
+        /// The host's random seed. It should differ between starts; the simulator derives it from its own seed.
         public var seed: UInt64
+        /// Creates the default options for a data folder.
         public init(directory: String, seed: UInt64) {
             self.directory = directory
             self.seed = seed
         }
     }
 
+    /// The host that runs all Raft groups of this node.
     public let host: ClusterHost
+    /// The key-value service.
     public let keyValue: ReplicatedKeyValue
+    /// The log broker service.
     public let broker: ReplicatedBroker
+    /// The consumer group service.
     public let consumerGroups: ReplicatedGroups
+    /// The service for membership changes and leadership transfers.
     public let administration: ReplicatedAdministration
     /// The users and roles of the cluster.
     public let access: ReplicatedAccess
-    /// Nil while the key-value group is out of service because its files can't be opened.
+    /// The key-value group's store; nil if its files could not be opened.
     public let store: (any KeyValueStore)?
+    /// The cluster's topics and this node's open partitions.
     public let topics: TopicTable
+    /// The latest status of each group, readable from any thread.
     public let statuses: StatusTable
     let controller: ControllerView
 
-    /// Opens every log and store of the node and recovers them. Blocks.
+    /// Opens and recovers the controller and the key-value group. Blocks.
     ///
-    /// - Parameter opening: where partitions are opened, apart from requests; nil: where these run.
+    /// Partitions are opened once the host runs: on `opening`, apart from requests, or on `blocking` if that is nil.
     public init(
         cluster: FormedCluster, member: Member, options: Options, fileSystem: any FileSystem, inbox: HostInbox,
         environment: any HostEnvironment, blocking: any BlockingExecutor,
@@ -99,7 +111,7 @@ public final class Node {
             keeper.reopening(id, damage: damage)
         } outageObserver: { group, outage in
             statuses.set(outage, of: group)
-            // Whoever waits for more records of it must not wait for a partition that has ended.
+            // Wake the consumers that wait on a partition that is out of service.
             if outage != nil { topics.partition(group)?.expire(now: .max) }
         } leaderObserver: { group, term, leader in
             statuses.note(leader: leader, of: group, term: term)
@@ -149,7 +161,7 @@ public final class Node {
         return machine
     }
 
-    /// Between two tries to learn what the controller has committed, in nanoseconds.
+    /// Nanoseconds between attempts to catch up with the controller.
     private static let confirmationInterval: UInt64 = 500_000_000
 
     /// Tells keeper and access once this node has applied what the controller had committed when it started.
@@ -167,7 +179,7 @@ public final class Node {
 }
 
 extension Proposal {
-    /// A command of this node itself, which makes it again if it is lost.
+    /// A proposal whose result is ignored. The node proposes it again if it is lost.
     fileprivate init(_ command: ControllerCommand) {
         self.init(payload: command.encoded, requiredLevel: command.requiredLevel) { _ in }
     }
@@ -175,18 +187,21 @@ extension Proposal {
 
 /// Why a node could not be opened.
 public enum NodeError: Error, Sendable, CustomStringConvertible {
+    /// A file operation failed.
     case files(FileIOError)
+    /// A log, or its hard state or membership file, could not be read or written.
     case log(SegmentedLogError)
+    /// A store could not be opened or read.
     case storage(StorageError)
     /// A received snapshot could not be put in place.
     case snapshot(SnapshotFailure)
-    /// What a crash left can't be brought in order.
+    /// The files are in a state that recovery can't resolve.
     case inconsistent(String)
-    /// Files of a replica are gone, cut, replaced or altered, and it is not opened: `why` says what contradicts what,
-    /// and the remedy.
+    /// A replica stays closed, usually because its files are missing, truncated or altered. `why` gives the cause and
+    /// the remedy.
     case refused(replica: String, why: String)
 
-    /// Whose trouble it is when a group's files can't be opened.
+    /// Whether this failure to open a group affects only that group or the whole node.
     var openingScope: FailureScope {
         switch self {
         case .files(let error): FailureScope(opening: error)
@@ -196,6 +211,7 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
         }
     }
 
+    /// A message for the operator.
     public var description: String {
         switch self {
         case .files(let error): error.description

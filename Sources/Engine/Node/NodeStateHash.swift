@@ -1,5 +1,5 @@
-// What a node answers when it is asked for a hash of its replicated state: two nodes that applied the same entries give
-// the same hash. The moment is taken on the host's thread, the reading is done on threads that may block.
+// Hashes a node's replicated state: nodes that applied the same entries return the same hash. The snapshot is taken on
+// the host's thread and read on a thread that may block.
 import Broker
 public import Cluster
 import KeyValue
@@ -10,19 +10,21 @@ import Synchronization
 
 /// A hash of one group's replicated state.
 public struct GroupStateHash: Hashable, Sendable {
+    /// The group that was hashed.
     public var group: GroupID
     /// The newest applied entry that the hash covers.
     public var applied: UInt64
-    /// Of keys and values; of the log's frames for a group whose log is its data.
+    /// The hash of the keys and values, of the controller's state, or of any other group's log frames.
     public var hash: UInt64
     /// First entry that the hash covers; 0 for the key-value group and the controller, whose hashes are of the state
     /// and not of the log.
     public var first: UInt64
     /// The client sessions' own hash; 0 where there are none.
     public var sessions: UInt64
-    /// Live keys.
+    /// The number of live keys.
     public var keys: UInt64
 
+    /// Creates the result of a hash request.
     public init(
         group: GroupID, applied: UInt64, hash: UInt64, first: UInt64 = 0, sessions: UInt64 = 0, keys: UInt64 = 0
     ) {
@@ -37,18 +39,21 @@ public struct GroupStateHash: Hashable, Sendable {
 
 /// A node that can be asked for hashes of its state.
 public protocol StateHashService: AnyObject, Sendable {
+    /// Hashes a group's replicated state.
     /// - Parameters:
-    ///   - index: the entry after which to look; a group that is past it answers for its present (a log still answers
-    ///     for that entry). nil: now.
-    ///   - from: first entry of a log to cover; nil: the log's first.
-    ///   - isOver: asked again and again while the hash is made, on any thread; true once nobody waits for it.
+    ///   - group: the group to hash.
+    ///   - index: wait until this entry is applied; nil: don't wait. A log is hashed through this entry; a state that
+    ///     is already past it is hashed as it is now.
+    ///   - from: the first log entry to cover; nil: the log's first.
+    ///   - isOver: polled from any thread during hashing; return true to cancel.
+    ///   - completion: receives the hash.
     func stateHash(
         group: GroupID, index: UInt64?, from: UInt64?, unless isOver: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void)
 }
 
 extension StateHashService {
-    /// As the other, for one who waits to the end.
+    /// Hashes a group's replicated state, without a way to cancel.
     public func stateHash(
         group: GroupID, index: UInt64?, from: UInt64?,
         completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void
@@ -57,12 +62,14 @@ extension StateHashService {
     }
 }
 
-/// ``StateHashService`` of a running node. Hashes are made one after the other on an executor of their own, never where
-/// requests run; a few may wait, the next is told to come again; none goes on once nobody waits for it.
+/// The ``StateHashService`` of a running node.
+///
+/// Hashes run one at a time on their own executor, apart from other requests. A few may wait; further ones are refused.
+/// A hash stops when its caller cancels.
 public final class NodeStateHash: StateHashService {
-    /// Hashes that may be under way or wait; each pins a moment of the store.
+    /// The maximum number of running and waiting hashes. Each may pin a store snapshot.
     public static let pendingMax = 8
-    /// Nanoseconds that one hash may take, from the moment that it is of; the front ends give up before.
+    /// The time limit of a hash in nanoseconds, counted from its snapshot. The front ends time out earlier.
     public static let timeMax: UInt64 = 30_000_000_000
 
     private let inbox: HostInbox
@@ -73,9 +80,9 @@ public final class NodeStateHash: StateHashService {
     private let pending = Atomic<Int>(0)
     private let isStopped = Atomic<Bool>(false)
 
-    /// - Parameters:
-    ///   - blocking: runs one hash at a time.
-    ///   - clock: nanoseconds; what takes longer than ``timeMax`` on it is given up.
+    /// Creates the service for an open node.
+    ///
+    /// `blocking` must run one task at a time. `clock` returns nanoseconds and enforces ``NodeStateHash/timeMax``.
     public init(
         node: borrowing Node, inbox: HostInbox, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64 = { 0 }
@@ -87,11 +94,12 @@ public final class NodeStateHash: StateHashService {
         controller = node.controller
     }
 
-    /// Gives up what runs and what waits.
+    /// Cancels all running and waiting hashes.
     public func stop() {
         isStopped.store(true, ordering: .relaxed)
     }
 
+    /// Hashes a group's state once entry `index` is applied. Fails with `unavailable` if overloaded or cancelled.
     public func stateHash(
         group id: GroupID, index: UInt64?, from: UInt64?, unless isOver: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void
@@ -140,7 +148,7 @@ public final class NodeStateHash: StateHashService {
         let deadline = clock() + Self.timeMax
         blocking.run { [self] in
             let isCancelled = { self.isStopped.load(ordering: .relaxed) || clock() > deadline || isOver() }
-            // Also where there is so little to hash that nobody would look.
+            // Check first, because hashing a small state may never poll for cancellation.
             let result = isCancelled() ? .failure(Self.givenUp) : work(isCancelled)
             pending.subtract(1, ordering: .relaxed)
             completion(result)

@@ -1,7 +1,6 @@
-// Keeps exactly those partitions open that the controller gives to this node: opens what is missing, closes and deletes
-// what it has moved away or whose topic is gone. What is wanted and what is there are held apart, and the next step
-// follows from the two, so that it does not matter when a change comes. Its methods are called on the host's thread;
-// files are touched elsewhere.
+// Reconciles the open partitions with those that the controller assigns to this node: opens missing ones, and closes
+// and deletes the others. Each step follows from the desired and the actual state, so a change may arrive at any time.
+// Methods are called on the host's thread; file I/O runs on other threads.
 import Broker
 import Cluster
 import GroupService
@@ -21,22 +20,22 @@ final class PartitionKeeper: Sendable {
     }
 
     fileprivate struct Slot {
-        /// Nil: the node has no part in it (any more).
+        /// The desired state; nil if the partition is not assigned to this node.
         var wanted: HeldPartition?
-        /// What was opened, or was wanted last.
+        /// The last known description, kept for deleting the files.
         var known: HeldPartition
         var phase = Phase.closed
     }
 
     private struct State {
         var slots: [GroupID: Slot] = [:]
-        /// Whose files are in a folder, by the folder's name: a topic may have been deleted and made anew.
+        /// The group that owns each folder name. A recreated topic reuses the names of the deleted one.
         var folders: [String: GroupID] = [:]
         /// Partitions that wait for another one's folder.
         var waiting: [String: GroupID] = [:]
         /// Closed, and to be deleted together.
         var doomed: [HeldPartition] = []
-        /// What this node has applied of the controller's log is newer than its start: see ``confirm(on:)``.
+        /// This node has caught up with the controller since startup; see ``confirm(on:)``.
         var isConfirmed = false
         /// See ``findLeftovers(beside:)``.
         var searches = 0
@@ -53,11 +52,11 @@ final class PartitionKeeper: Sendable {
     private let inbox: HostInbox
     /// Where files are opened and deleted, in order.
     private let blocking: any BlockingExecutor
-    /// Where open partitions read and write what they keep beside their logs.
+    /// Where open partitions load and save their producer tables.
     private let reading: any BlockingExecutor
     private let consumerGroups: ReplicatedGroups
 
-    /// After a failure to delete files, in nanoseconds.
+    /// Nanoseconds before a failed deletion is retried.
     private static let removalRetryDelay: UInt64 = 5_000_000_000
 
     init(
@@ -74,9 +73,9 @@ final class PartitionKeeper: Sendable {
         self.reading = reading
     }
 
-    // MARK: what is wanted
+    // MARK: desired state
 
-    /// The controller's log changes topics.
+    /// Updates the desired state from a controller change, and reconciles the affected partitions.
     func take(_ change: ControllerState.Change, on host: ClusterHost) {
         var groups: [GroupID] = []
         state.withLock { state in
@@ -96,8 +95,8 @@ final class PartitionKeeper: Sendable {
         settle(groups, on: host)
     }
 
-    /// What the controller had committed when this node started is applied here. Before that the node may see a past in
-    /// which it held partitions that it has deleted since: it opens none that it has no files of, and deletes nothing.
+    /// Called once this node has caught up with the controller after startup. Until then, replay may show outdated
+    /// assignments, so the keeper opens only existing replicas and deletes nothing.
     func confirm(on host: ClusterHost) {
         let groups = state.withLock { state in
             state.isConfirmed = true
@@ -106,8 +105,8 @@ final class PartitionKeeper: Sendable {
         settle(groups, on: host)
     }
 
-    /// The controller's state came as a whole, and does not tell how this node lost partitions that it still has files
-    /// of. Until they are found no replica is made: their folders may be in its way.
+    /// Searches for files of unassigned partitions after a controller snapshot, which does not list past removals. No
+    /// replica is created during the search, because a leftover folder may have the same name.
     func findLeftovers(beside controller: ControllerState) {
         state.withLock { $0.searches += 1 }
         blocking.run { [self] in
@@ -116,7 +115,7 @@ final class PartitionKeeper: Sendable {
         }
     }
 
-    /// What was found is deleted as every partition that is not wanted any more, unless the log has given it back.
+    /// Deletes the leftovers like any unassigned partition, unless they were assigned to this node again.
     private func take(_ found: Result<[HeldPartition], NodeError>, on host: ClusterHost) {
         if case .failure(let error) = found {
             host.diagnostics.report(
@@ -140,7 +139,7 @@ final class PartitionKeeper: Sendable {
         case remove(HeldPartition)
     }
 
-    /// Does what is due for some partitions.
+    /// Takes the next reconciliation step for each of these partitions.
     private func settle(_ groups: [GroupID], on host: ClusterHost) {
         var opening: [HeldPartition] = []
         for group in groups {
@@ -192,7 +191,7 @@ final class PartitionKeeper: Sendable {
     private func open(_ partitions: [HeldPartition], damage: String? = nil) {
         guard !partitions.isEmpty else { return }
         blocking.run { [self] in
-            // One that is opened again has been left with its store open.
+            // A coordinator that is being reopened still has its store open.
             for partition in partitions { consumerGroups.close(partition.group) }
             opener.open(partitions, damage: damage, on: blocking) { opened in
                 inbox.post(
@@ -248,7 +247,7 @@ final class PartitionKeeper: Sendable {
         }
     }
 
-    /// What opens a partition again whose group could not go on; nil for a group that is none.
+    /// Returns a closure that reopens a failed partition; nil if the group is not a partition.
     func reopening(_ group: GroupID, damage: String?) -> (@Sendable () -> Void)? {
         guard state.withLock({ $0.slots[group] != nil }) else { return nil }
         return { [self] in openAgain(group, damage: damage) }
@@ -317,7 +316,7 @@ final class PartitionKeeper: Sendable {
 }
 
 extension PartitionKeeper.Slot {
-    /// Notes what is wanted now; true when that is something else than before.
+    /// Sets the desired state and returns whether it changed.
     fileprivate mutating func want(_ held: HeldPartition?) -> Bool {
         guard held != wanted else { return false }
         wanted = held

@@ -1,25 +1,24 @@
-// Tells the controller in which rack this node stands. The controller's state is what counts: the node looks at it
-// after its start, and says it again until it is there, whatever happens to a command on its way.
+// Reports this node's rack to the controller after startup. Commands can be lost, so the node repeats the report until
+// the controller's state shows the rack.
 import Broker
 import Cluster
 import Raft
 
 struct RackReport: Sendable {
-    /// Nil: nowhere in particular.
+    /// Nil if the node has no rack.
     let rack: String?
     let node: NodeID
     let controller: ControllerView
     let inbox: HostInbox
 
-    /// Between two looks, in nanoseconds.
+    /// Nanoseconds between checks.
     private static let interval: UInt64 = 2_000_000_000
 
-    /// Looks as soon as this node has applied what the controller had committed; proposes the rack if another one is
-    /// there, and looks again.
+    /// Catches up with the controller and compares the racks. If they differ, proposes this one and checks again.
     func check() {
         let read = ReadRequest { result in
             if case .success = result, controller.current.rack(of: node) == rack { return }
-            // While older members are left, it waits here and not among the commands, where it would hold up others.
+            // Wait for the feature level here. In the proposal queue, the command would block others.
             if case .success = result, inbox.allows(FeatureLevel.racks) { propose() }
             inbox.post(.run { host in host.after(Self.interval) { check() } }, lane: .control)
         }

@@ -1,6 +1,6 @@
-// What people call a replica, where its log is, and what its files below `node/raft` are called. The three are equal
-// for most partitions; a name that is too long for those files is replaced by the number of the group, which only the
-// controller's log can turn back. Blocks; reads only.
+// Maps between a replica's title, its log folder and the stem of its files in `node/raft`. A partition's stem includes
+// its group number, except for topics from older versions. If the title is too long, the stem is only the number, and
+// the controller's state is needed to find the title. Blocks; never writes.
 import Broker
 import Cluster
 import FileIO
@@ -11,16 +11,16 @@ import SegmentedLog
 struct ReplicaNames: Hashable, Sendable {
     /// `events-3`, `keyvalue`, `controller`.
     var title: String
-    /// Of its files below `node/raft`, without their endings.
+    /// The base name of its files in `node/raft`.
     var stem: String
 
-    /// Those of the two groups that always exist, and of a partition whose name is short enough.
+    /// For replicas whose stem equals their title: the controller, the key-value group and partitions of old topics.
     init(_ title: String) {
         self.title = title
         stem = title
     }
 
-    /// Of its log, in the data folder.
+    /// The log's folder, relative to the data folder.
     var folder: String {
         switch title {
         case "controller": "node/controller"
@@ -37,7 +37,7 @@ struct ReplicaNames: Hashable, Sendable {
         self.stem = stem
     }
 
-    /// The replicas of a node whose files are called by a number.
+    /// The partitions whose stems contain a group number.
     /// - Returns: fewer than there are when the controller's log can't be read to its end.
     static func numbered(in directory: String, fileSystem: any FileSystem) throws(NodeError) -> [ReplicaNames] {
         try all(in: directory, fileSystem: fileSystem).filter { $0.stem != $0.title }
@@ -46,7 +46,7 @@ struct ReplicaNames: Hashable, Sendable {
     /// The partitions of all topics, whether this node has them or not.
     /// - Returns: fewer than there are when the controller's state is damaged, or its log can't be read to its end.
     static func all(in directory: String, fileSystem: any FileSystem) throws(NodeError) -> [ReplicaNames] {
-        // Which numbers groups have follows from the log alone, whoever the members are.
+        // Group numbers don't depend on the membership, so the founders are not needed.
         try controllerState(in: directory, founders: [], fileSystem: fileSystem).records.flatMap { topic in
             topic.partitions.enumerated().map { number, partition in
                 let title = "\(topic.name)-\(number)"
@@ -57,7 +57,7 @@ struct ReplicaNames: Hashable, Sendable {
         }
     }
 
-    /// What the controller's files on a node lead to, entries included that were perhaps never committed.
+    /// Replays the controller's files, including entries that may never have been committed.
     static func controllerState(
         in directory: String, founders: [Member], fileSystem: any FileSystem
     ) throws(NodeError) -> ControllerState {
@@ -97,7 +97,7 @@ struct ReplicaNames: Hashable, Sendable {
         }
     }
 
-    /// The replica that somebody names, by its title or by the number of its group.
+    /// Finds a replica by its title or its stem.
     /// - Throws: ``NodeError/refused(replica:why:)`` when this node has nothing of that name.
     static func find(
         _ name: String, in directory: String, fileSystem: any FileSystem

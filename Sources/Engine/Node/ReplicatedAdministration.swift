@@ -5,6 +5,7 @@ public import Cluster
 import Raft
 import Synchronization
 
+/// Serves cluster overviews, membership changes and leadership transfers on one node.
 public final class ReplicatedAdministration: ClusterAdministration {
     private let inbox: HostInbox
     private let statuses: StatusTable
@@ -18,6 +19,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
         self.clusterID = clusterID
     }
 
+    /// Returns this node's view of the members, groups, outages and feature levels.
     public func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
         let (clusterID, members) = (clusterID, members)
         ask(completion) { host in
@@ -33,6 +35,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
         }
     }
 
+    /// Proposes a membership change to the controller, and completes with its log index.
     public func change(
         _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
@@ -42,6 +45,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
                 Proposal(payload: ControllerCommand.membership(command).encoded, completion: completion)))
     }
 
+    /// Asks for the leadership of a group, or of all groups if nil, to move to the named voter.
     public func transfer(
         group: GroupID?, to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
     ) {

@@ -1,22 +1,22 @@
-// Who belongs to a group, and how that may change: joint consensus (thesis §4.3) with learners, in the form of
-// etcd-io/raft's ConfChangeV2. Pure values; what a change does depends on nothing but the configuration it meets, so
-// every member that applies the same entries holds the same configuration. It must never yield a configuration whose
-// majorities could miss those of the one before.
+// Group membership and its changes: joint consensus (thesis §4.3) with learners, as in etcd-io/raft's ConfChangeV2. A
+// change's result depends only on the current configuration, so members that apply the same entries agree. The
+// majorities of consecutive configurations must always intersect.
 
 /// The members of a group. While it is joint, elections and commits need a majority of `voters` *and* of `outgoing`.
 public struct Configuration: Hashable, Sendable {
-    /// Ascending. Empty only at a member that does not know its group yet: changes mean nothing to it until a snapshot
-    /// brings all members, and it never campaigns.
+    /// The voters, in ascending order. Empty only on a member that does not know its group yet. Such a member never
+    /// campaigns, and ignores changes until a snapshot brings the configuration.
     public private(set) var voters: [NodeID]
     /// The voters of the configuration that is being left; empty unless joint.
     public private(set) var outgoing: [NodeID] = []
-    /// Members that receive everything and count for nothing.
+    /// Members that receive all entries but don't count for majorities.
     public private(set) var learners: [NodeID]
     /// Voters of `outgoing` that become learners when the joint configuration is left.
     public private(set) var learnersNext: [NodeID] = []
     /// The leader proposes to leave the joint configuration by itself.
     public private(set) var leavesAutomatically = false
 
+    /// Creates a configuration that is not joint. Ids must be nonzero and unique across both lists.
     public init(voters: [NodeID], learners: [NodeID] = []) {
         self.voters = voters.sorted()
         self.learners = learners.sorted()
@@ -25,7 +25,7 @@ public struct Configuration: Hashable, Sendable {
         precondition(!learners.contains { voters.contains($0) }, "a learner must not be a voter")
     }
 
-    /// Every field as a codec found it, ascending; nil when they can't belong together.
+    /// Creates a configuration from decoded, ascending lists; nil if they are inconsistent.
     public init?(
         voters: [NodeID], outgoing: [NodeID], learners: [NodeID], learnersNext: [NodeID], leavesAutomatically: Bool
     ) {
@@ -52,6 +52,7 @@ public struct Configuration: Hashable, Sendable {
         }
     }
 
+    /// Whether decisions need a majority of both the old and the new voters.
     public var isJoint: Bool { !outgoing.isEmpty }
 
     /// Every node of the configuration, ascending.
@@ -61,7 +62,8 @@ public struct Configuration: Hashable, Sendable {
         return all.sorted()
     }
 
-    /// The configuration after `change`, or why there is none. The same on every member.
+    /// Returns the configuration after `change`. The result is the same on every member.
+    /// - Throws: ``ConfigurationRefused`` if the change is not valid for this configuration.
     public func applying(_ change: ConfigurationChange) throws(ConfigurationRefused) -> Configuration {
         if voters.isEmpty { throw .unknownMembers }
         if change.isLeave {
@@ -125,15 +127,22 @@ public struct Configuration: Hashable, Sendable {
 /// A change of the members, as the host encodes it into an entry of kind ``EntryKind/configuration``. An entry of that
 /// kind without bytes is ``leave``: the leader writes those itself.
 public struct ConfigurationChange: Hashable, Sendable {
+    /// The effect of a step on one node.
     public enum Operation: UInt8, Hashable, Sendable {
+        /// Adds a voter, or promotes a learner.
         case addVoter = 1
         /// Adds a learner, or turns a voter into one.
         case addLearner = 2
+        /// Removes a voter or a learner.
         case remove = 3
     }
+    /// One operation on one node.
     public struct Step: Hashable, Sendable {
+        /// The operation to perform.
         public var operation: Operation
+        /// The node that the operation affects.
         public var node: NodeID
+        /// Creates a step for one node.
         public init(_ operation: Operation, _ node: NodeID) {
             self.operation = operation
             self.node = node
@@ -141,16 +150,19 @@ public struct ConfigurationChange: Hashable, Sendable {
     }
     /// How the group gets from the old to the new configuration.
     public enum Transition: UInt8, Hashable, Sendable {
-        /// One step at once; several through a joint configuration that the leader leaves by itself.
+        /// A single step applies directly. Several steps use a joint configuration, which the leader leaves by itself.
         case automatic = 0
         /// Always joint, and the leader leaves it by itself.
         case implicit = 1
         /// Always joint, until somebody proposes ``ConfigurationChange/leave``.
         case explicit = 2
     }
+    /// The steps, applied in order.
     public var steps: [Step]
+    /// Whether the change uses a joint configuration, and how that ends.
     public var transition: Transition
 
+    /// Creates a change from its steps.
     public init(_ steps: [Step], transition: Transition = .automatic) {
         self.steps = steps
         self.transition = transition
@@ -158,23 +170,30 @@ public struct ConfigurationChange: Hashable, Sendable {
 
     /// Leaves a joint configuration.
     public static let leave = ConfigurationChange([])
+    /// Whether the change has no steps and so leaves a joint configuration.
     public var isLeave: Bool { steps.isEmpty }
 }
 
 /// Why a change of the members was not appended, or has no effect.
 public enum ConfigurationRefused: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The node can't append any proposal now.
     case dropped(ProposalDropped)
     /// An earlier change, or the leader's first entry, is not applied yet.
     case pending
+    /// The configuration is joint and must be left before the next change.
     case joint
+    /// The change leaves a joint configuration, but the configuration is not joint.
     case notJoint
+    /// The change would leave no voter.
     case noVoters
+    /// A step names node 0, which is not a valid id.
     case nodeZero
-    /// The new voter's log lost entries and is being filled up: it has no vote yet.
+    /// The new voter lost log entries and can't vote until it has recovered them.
     case recovering(NodeID)
     /// This member does not know the configuration that the change starts from.
     case unknownMembers
 
+    /// A message that explains the refusal.
     public var description: String {
         switch self {
         case .dropped(let why): "the change was not appended: \(why)"

@@ -5,6 +5,7 @@
 public enum Input: Hashable, Sendable {
     /// One tick of the host's clock (10 ms in Strata's hosts; the core only counts).
     case tick
+    /// A message from another member arrived.
     case receive(Message)
     /// A `snapshot` message, once the whole snapshot is there, with the configuration as of its index. Hosts whose
     /// members never change may use ``receive(_:)`` instead.
@@ -14,7 +15,7 @@ public enum Input: Hashable, Sendable {
     /// As ``readIndex(context:)``, answered at once while the lease of this leader holds. Needs `Settings.leaseReads`.
     /// Before the value leaves, the host looks at ``RaftCore/holdsLease`` once more, or repeats the read.
     case leaseRead(context: UInt64)
-    /// The process stood still for longer than a tick or two (a gap between turns): what was measured in ticks is void.
+    /// The process was paused for more than a tick or two. The lease, which is measured in ticks, becomes invalid.
     case paused
     /// Everything up to `index`, whose entry had `term` when it was handed to storage, is durable. The term guards
     /// against an overwritten suffix (etcd-io/raft `rawnode.go`, the ABA comment). Of one storage round, report
@@ -36,6 +37,7 @@ public enum Input: Hashable, Sendable {
     case campaign
     /// The connection to the leader is gone: stop trusting its lease and start PreVote soon.
     case forgetLeader
+    /// Transfer leadership to a voter (thesis §3.10). Naming the leader itself cancels a transfer.
     case transferLeadership(to: NodeID)
     /// A message to this peer was lost for sure.
     case unreachable(NodeID)
@@ -46,8 +48,10 @@ public enum Input: Hashable, Sendable {
     case storageStalled
 }
 
-/// What the core may ask about entries up to its last index, except those still in the ``Ready`` of the call: the host
-/// indexes the headers of `ready.entries` in the turn in which it drains them. Must answer from memory, at once.
+/// Gives the core access to entry headers. It must answer at once, from memory.
+///
+/// The core may ask for any entry up to its last index, except those still in ``Ready``. The host must therefore index
+/// `ready.entries` in the turn in which it drains them.
 public protocol LogReader {
     /// Headers of entries `from...through`, contiguous from `from`, at least one and otherwise at most `maxBytes` in
     /// sum.
@@ -56,6 +60,7 @@ public protocol LogReader {
 
 /// Answer of a ``LogReader``.
 public enum LogRead: Sendable {
+    /// The requested headers, or a nonempty prefix of them.
     case entries([EntryHeader])
     /// On disk only; the host is fetching them and will say ``Input/entriesAvailable``. May be asked again before that.
     case pending
@@ -65,8 +70,11 @@ public enum LogRead: Sendable {
 
 /// A proposal as the core sees it.
 public struct ProposedEntry: Hashable, Sendable {
+    /// The entry's kind; never ``EntryKind/configuration``.
     public var kind: EntryKind
+    /// The encoded size in bytes, for flow control.
     public var byteCount: UInt32
+    /// Describes an entry to propose.
     public init(kind: EntryKind, byteCount: UInt32) {
         self.kind = kind
         self.byteCount = byteCount
@@ -75,6 +83,7 @@ public struct ProposedEntry: Hashable, Sendable {
 
 /// Why a proposal was not appended. In each case the entry is certainly in no log.
 public enum ProposalDropped: Error, Hashable, Sendable {
+    /// This node does not lead. `leader` is the node that does, if known.
     case notLeader(leader: NodeID?)
     /// Leadership is being handed over.
     case transferring

@@ -3,6 +3,7 @@
 
 /// A message between two members of one group.
 public struct Message: Hashable, Sendable {
+    /// The message types. Each case lists the fields that it uses.
     public enum Kind: UInt8, Hashable, Sendable, CaseIterable {
         /// `index`, `logTerm`: the candidate's last entry; `commit`, `context`: the last one that it knows to be
         /// committed, and its term. `term` is the term that it would campaign in.
@@ -25,7 +26,7 @@ public struct Message: Hashable, Sendable {
         case appendResponse = 6
         /// `commit` = min(match, commit) for this receiver; `index` = match, what it acknowledged; `context` = newest
         /// read round to confirm, 0 for none. `force`: sleep, if your log ends at `index` and all of it is committed.
-        /// `rejectHint` is the hosts': the first offset that the leader's state machine keeps.
+        /// The host sets `rejectHint` to the first offset that the leader's state machine keeps.
         case heartbeat = 7
         /// Echoes `context`.
         case heartbeatResponse = 8
@@ -41,19 +42,32 @@ public struct Message: Hashable, Sendable {
         case readIndexResponse = 12
     }
 
+    /// The message type, which determines the meaning of the other fields.
     public var kind: Kind
+    /// The sender.
     public var from: NodeID
+    /// The receiver.
     public var to: NodeID
+    /// The sender's term; in a pre-vote and its grant, the term of the planned election.
     public var term: Term
+    /// A log position whose meaning depends on the kind.
     public var index: LogIndex = 0
+    /// The term of the entry that the message refers to.
     public var logTerm: Term = 0
+    /// A commit index, or the recovery number in an append response.
     public var commit: LogIndex = 0
+    /// The headers of an append's entries. The host attaches their bytes.
     public var entries: [EntryHeader] = []
+    /// Whether a response refuses the request.
     public var reject: Bool = false
+    /// In a rejected append, the last index at which the logs may agree. Other kinds reuse the field.
     public var rejectHint: LogIndex = 0
+    /// A number that matches a response to its request; in a vote request, the term of entry `commit`.
     public var context: UInt64 = 0
+    /// A flag whose meaning depends on the kind.
     public var force: Bool = false
 
+    /// Creates a message whose other fields are zero or empty.
     public init(_ kind: Kind, from: NodeID, to: NodeID, term: Term) {
         self.kind = kind
         self.from = from

@@ -14,7 +14,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     case commitEarlierTerm
     /// 3: half of the voters is taken for a majority.
     case quorumOneShort
-    /// 4: a follower commits what the leader has, not what the message proved.
+    /// 4: a follower adopts the leader's commit index beyond the entries that the message proved to match.
     case commitPastProof
     /// 4: heartbeats carry the leader's whole commit index.
     case heartbeatFullCommit
@@ -48,7 +48,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     case removedLeaderStays
     /// 9: a refused vote does not tell what is committed, and the group that removed its leader is stuck.
     case refusalHidesCommit
-    /// 9: a request for a vote does not, and whoever refuses it because its log is longer stays ignorant.
+    /// 9: a vote request hides the commit index, so a refusing member with a longer log never learns it.
     case requestHidesCommit
     /// 9: an order to campaign that comes before the change was applied is forgotten.
     case earlyOrderIsLost
@@ -94,19 +94,19 @@ package enum Mutant: String, CaseIterable, Sendable {
     case changeBeforeItsCommit
     /// 24: a member whose log lost entries votes.
     case recoveringVotes
-    /// 24: its log grows before the mark is on disk.
+    /// 24: a recovering member's log grows before its recovery flag is durable.
     case recoveryUnmarked
-    /// 24: it takes an old word of the leader for the answer to its question.
+    /// 24: a recovering member takes its target from an append sent before it asked.
     case recoveryTakesAnyAnswer
-    /// 24: the leader counts what a member had acknowledged before it lost it, and sends it nothing.
+    /// 24: the leader still counts entries that a member has lost, and does not resend them.
     case lossUnnoticed
 
     #if RAFT_MUTANTS
-    /// Set once, before the first core is made, by the one thread there is then.
+    /// Set once, before the first core exists and while only one thread runs.
     nonisolated(unsafe) package static var active: Mutant?
     static func isOn(_ mutant: Mutant) -> Bool { active == mutant }
     #else
-    // A constant, so that the optimizer drops the branch: the ask stands on paths that run per message.
+    // A constant, so that the optimizer removes the checks from per-message paths.
     @inline(__always) static func isOn(_ mutant: Mutant) -> Bool { false }
     #endif
 }

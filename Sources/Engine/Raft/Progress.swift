@@ -1,8 +1,7 @@
-// What the leader knows about one member: how far it matches, what was sent and not yet answered, and whether it may be
-// sent more now. The three states are those of etcd-io/raft: probe (find where the logs agree, one message at a time),
-// replicate (pipelined), snapshot (wait until a snapshot arrived). It must never let `next` fall to `match` or below,
-// and never send the same entries again because of an answer that was late: a probe brings few bytes, is sent again
-// once for each round of heartbeats, and rejections of an earlier attempt are known by its number.
+// The leader's view of one member: its match index, the appends in flight, and whether more may be sent. The states are
+// those of etcd-io/raft: probe (find where the logs agree, one message at a time), replicate (pipelined) and snapshot
+// (wait for the transfer). `next` must stay above `match`, and a late answer must never cause a resend. To that end,
+// probes are small and repeat once per heartbeat round, and an attempt number identifies stale rejections.
 
 /// Appends sent and not yet acknowledged, oldest first, bounded by messages and bytes.
 package struct InflightWindow: Hashable, Sendable {
@@ -18,7 +17,7 @@ package struct InflightWindow: Hashable, Sendable {
         bytes += count
     }
 
-    /// Bytes of the newest append, which ends at `last`; everything when it is another one.
+    /// The size of the newest append if it ends at `last`; otherwise `Int.max`.
     func newestBytes(endingAt last: LogIndex) -> Int {
         guard let newest = sent.last, newest.last == last else { return Int.max }
         return newest.bytes
@@ -58,16 +57,16 @@ package struct Progress: Hashable, Sendable {
     }
 
     package let id: NodeID
-    /// In either half of a joint configuration.
+    /// Whether the member votes, in either half of a joint configuration.
     var isVoter: Bool
-    /// Known to match and durable there.
+    /// The last entry known to match and to be durable on the member.
     package var match: LogIndex = 0
     /// First entry to send next.
     package var next: LogIndex = 1
     package var state = State.probe
     /// Wait for an answer before sending more: a probe is out, or the window is full.
     var isWaiting = false
-    /// An answer to a heartbeat may make this leader send again: a round of them left since one did, or `next` moved.
+    /// Whether a heartbeat response may trigger a resend. Each heartbeat round and each state change allows one.
     var mayResend = true
     /// How often `next` was set back, from 1 in each leadership; its lower bits travel in the appends.
     private var attempt: UInt64 = 1
@@ -84,7 +83,7 @@ package struct Progress: Hashable, Sendable {
     package var window = InflightWindow()
     /// Number of the member's newest recovery (``Recovery/number``), 0 for none.
     private(set) var recovery: UInt64 = 0
-    /// Where the log ended when the leader heard of that; 0 once the member has it.
+    /// The leader's last index when it learned of the recovery; 0 once the member has recovered.
     var recoveryTarget: LogIndex = 0
 
     init(id: NodeID, isVoter: Bool) {
@@ -92,17 +91,17 @@ package struct Progress: Hashable, Sendable {
         self.isVoter = isVoter
     }
 
-    /// It lost entries and may not vote: nobody to hand a leadership to.
+    /// Whether the member lost entries. It may not vote or receive leadership.
     package var isRecovering: Bool { recoveryTarget != 0 }
 
-    /// What an append carries and its answer repeats.
+    /// The recovery and attempt numbers, which an append carries and its response echoes.
     var context: UInt64 { recovery | attempt & ((1 << Recovery.numberShift) - 1) }
 
-    /// True for an answer to an append before `next` was last set back. Peers of an older version repeat nothing.
+    /// Whether a response belongs to an earlier attempt. Peers of older versions echo 0, which never counts as late.
     func isLate(_ context: UInt64) -> Bool { context != 0 && context != self.context }
 
-    /// True for an accepted append that shows where the member's log stands now. An answer to what was sent before the
-    /// probe tells how far the member is, but not what else the connection still holds, which must not be sent again.
+    /// Whether an acknowledgement answers the current probe. An earlier one advances `match`, but more entries may
+    /// still be in transit and must not be resent.
     func isProbeAnswer(_ answer: Message) -> Bool {
         guard state == .probe, !isLate(answer.context) else { return false }
         // Late answers may have moved `match` past the entry that the probe named.
@@ -142,7 +141,7 @@ package struct Progress: Hashable, Sendable {
         become(.snapshot, next: next)
     }
 
-    /// The member lost entries: what it acknowledged before is void. `target` is the end of the leader's log.
+    /// Discards the acknowledgements of a member that lost entries. `target` is the leader's last index.
     mutating func beginRecovery(number: UInt64, target: LogIndex, next: LogIndex) {
         recovery = number
         recoveryTarget = target
@@ -182,7 +181,7 @@ package struct Progress: Hashable, Sendable {
         return true
     }
 
-    /// Notes that `count` entries of `bytes` from `next` on were sent, with what they let the member commit.
+    /// Records that `count` entries from `next` on were sent, which let the member commit up to `commit`.
     mutating func noteSent(count: Int, bytes: Int, commit: LogIndex, settings: RaftCore.Settings) {
         switch state {
         case .probe:
@@ -225,7 +224,7 @@ package struct Progress: Hashable, Sendable {
         case .replicate: if rejected <= match { return false }
         case .probe: if next != rejected + 1 { return false }
         }
-        // A member has what it acknowledged. If this one has not, its answer to a heartbeat says so.
+        // A hint below `match` is stale. If the member really lost entries, it reports that after a heartbeat.
         if hint < match && !Mutant.isOn(.nextFallsToMatch) { return false }
         let lowest = Mutant.isOn(.nextFallsToMatch) ? 1 : match + 1
         become(isExact ? .replicate : .probe, next: Swift.max(Swift.min(rejected, hint + 1), lowest))

@@ -11,7 +11,7 @@ enum VoteAnswer: UInt8, Hashable, Sendable {
     case none, granted, rejected
 }
 
-/// The voters of one configuration, in ascending order. Of nobody no majority can ever be had.
+/// The voters of one configuration, in ascending order. An empty set never has a majority.
 struct Majority: Hashable, Sendable {
     let voters: [NodeID]
 

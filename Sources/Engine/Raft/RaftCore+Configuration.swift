@@ -1,11 +1,11 @@
-// Changes of the members (thesis §4), activated when they are applied, as etcd-io/raft does. That is safe under three
-// rules (etcd #7625, #12359): a leader appends a change only after it applied the one before; nobody campaigns with a
-// change that is committed and not applied; and whoever holds a change in its log knows that those before it are
-// committed. The core must never take members from an entry that is not applied.
+// Membership changes (thesis §4) take effect when they are applied, as in etcd-io/raft. Three rules make that safe
+// (etcd #7625, #12359). A leader appends a change only after applying the previous one. A member does not campaign
+// while a committed change is unapplied. A member with a change in its log knows that all earlier changes are
+// committed. The core must never use the members of an unapplied entry.
 
 extension RaftCore {
-    /// Entries below the newest change in a log are committed up to the change before it: its leader had applied that
-    /// one. It holds after a crash too, when the commit index on disk is older than the log.
+    /// The commit index that the log itself proves: the second-newest change, which the leader applied before it
+    /// appended the newest. This also holds after a crash that left an older commit index on disk.
     static func provenCommit(by changes: [LogIndex]) -> LogIndex {
         for position in changes.indices.dropFirst() {
             precondition(changes[position - 1] < changes[position], "changes of the members are listed in log order")
@@ -14,11 +14,13 @@ extension RaftCore {
         return changes[changes.count - 2]
     }
 
-    /// A change is committed and this node does not act by it yet.
+    /// Whether a change is committed but not yet applied.
     var hasUnappliedChange: Bool { configurationEntries.first.map { $0 <= commitIndex } ?? false }
 
-    /// Committed entries up to here may be applied. A change of the members is held back until its commit is on disk:
-    /// after a restart of all, nobody else could tell that the members it brought are the ones that count.
+    /// The last committed entry that the host may apply.
+    ///
+    /// A membership change waits until its commit index is durable. Otherwise, after a restart of all nodes, no member
+    /// could tell that the new configuration is in effect.
     public var applicableIndex: LogIndex {
         guard let held = configurationEntries.first(where: { $0 > durableCommit }), held <= commitIndex,
             !Mutant.isOn(.changeBeforeItsCommit)
@@ -26,8 +28,8 @@ extension RaftCore {
         return held - 1
     }
 
-    /// Writes the commit index if a change of the members waits for it. Never one beyond this node's own disk: it could
-    /// name an entry that a crash brings back.
+    /// Persists the commit index if a membership change waits for that. It is capped at the durable index, because a
+    /// higher one could name an overwritten entry that a crash brings back.
     mutating func persistCommitOfChange(_ ready: inout Ready) {
         let bound = min(commitIndex, durableIndex)
         guard let change = configurationEntries.last(where: { $0 <= bound }), change > emittedCommit else { return }
@@ -53,7 +55,7 @@ extension RaftCore {
         if appliedIndex < configurationBarrier && !Mutant.isOn(.twoChangesInFlight) { throw .pending }
         let next = try configuration.applying(change)
         for member in progress where member.isRecovering && !member.isVoter {
-            // It could not vote, and a majority that needs it would not be one.
+            // A recovering member can't vote, so a majority that needs it could not elect a leader.
             if next.voters.contains(member.id) { throw .recovering(member.id) }
         }
         if isAsleep { wake(&ready) }
@@ -115,7 +117,7 @@ extension RaftCore {
         progress = members
     }
 
-    /// Counts as heard from, so that a group of two does not fail its quorum check before the second could speak.
+    /// A new member starts as active, so that a group of two passes its quorum check before the newcomer first answers.
     private func newcomer(_ node: NodeID) -> Progress {
         var member = Progress(id: node, isVoter: false)
         // One back, so that there is something to send and its answer shows where its log ends.
@@ -125,15 +127,14 @@ extension RaftCore {
         return member
     }
 
-    /// The leader under new members: who was removed stops here, once the change is committed and applied (thesis
-    /// §4.2.2). Otherwise the smaller or other majority may have agreed on more already.
+    /// Adjusts the leader to a new configuration. A removed leader steps down here (thesis §4.2.2). Otherwise the new
+    /// majority may already allow more commits and reads.
     private mutating func lead<Log: LogReader>(
         _ next: Configuration, _ reader: borrowing Log, _ ready: inout Ready
     ) {
         voidLease()
         if !isVoter && !Mutant.isOn(.removedLeaderStays) {
-            // Who owes no acknowledgement learns the commit from this, if not before; then one of them is asked to take
-            // over.
+            // Send the commit index to the followers, then ask one of them to take over.
             broadcastAppend(reader, &ready)
             resign(&ready)
             return
@@ -144,8 +145,8 @@ extension RaftCore {
         confirmReads(&ready)
     }
 
-    /// Whoever leads when a joint configuration is applied, leaves it: the leader that entered it may be gone. Tried
-    /// again on every `applied` and quorum check, since a transfer may be in the way.
+    /// Proposes to leave an applied joint configuration. Any leader does so, because the one that entered it may be
+    /// gone. A transfer may block it, so every `applied` input and quorum check retries.
     mutating func leaveJointIfDue<Log: LogReader>(_ reader: borrowing Log, _ ready: inout Ready) {
         guard role == .leader, configuration.isJoint, configuration.leavesAutomatically, transferTarget == nil,
             appliedIndex >= configurationBarrier

@@ -16,8 +16,8 @@ extension RaftCore {
         if electionElapsed >= electionTimeout { electionTimedOut(reader, &ready) }
     }
 
-    /// Nobody was heard for the whole timeout, which is the loss time at least where a leader is known. A member that
-    /// may not campaign forgets that leader then, and so its promise to it: it would refuse those who may for ever.
+    /// Handles the election timeout, which is at least the loss time if a leader is known. A member that may not
+    /// campaign forgets its leader; otherwise it would refuse other candidates forever.
     private mutating func electionTimedOut<Log: LogReader>(_ reader: borrowing Log, _ ready: inout Ready) {
         // Another try would only put one more write behind the one that is late.
         if role == .candidate && isVoteUnderWay { return }
@@ -29,13 +29,13 @@ extension RaftCore {
         }
     }
 
-    /// Term or vote are on their way to the disk. Thousands of groups may write theirs at once, each with a sync of its
-    /// own: the queue is then longer than the election times, and would grow with every try.
+    /// Whether the term or vote is not yet durable. Thousands of groups may sync votes at once. The disk's queue then
+    /// takes longer than an election timeout, and each retry would lengthen it.
     private var isVoteUnderWay: Bool { durableHardState.term != term || durableHardState.vote != vote }
 
-    /// The other members' disks are as busy as this one. A candidate that waited for its own vote (for more than the
-    /// tick that may pass during any write) waits for theirs up to twice as long, and not less than the loss time. A
-    /// voter's time for its candidate begins when the vote can leave.
+    /// Extends the timeout after a slow vote write, assuming that other disks are as busy. If a candidate's write took
+    /// more than one tick, it waits twice that time for other votes, and at least the loss time. A voter restarts its
+    /// timer when its vote can be sent.
     private mutating func allowForBusyDisks() {
         if role == .candidate {
             let wait = electionElapsed > 1 ? max(2 * electionElapsed, pace.lossTicks) : 0
@@ -45,13 +45,12 @@ extension RaftCore {
         }
     }
 
-    /// Leaves others the time for an election before this member tries one: a better candidate is known.
+    /// Delays a leaderless follower's next campaign by `ticks`, to let a better candidate go first.
     public mutating func postponeElection(by ticks: Int) {
         if role == .follower, leader == nil { electionTimeout += max(0, ticks) }
     }
 
-    /// Has this member try an election after so many ticks, where it knows no leader: somebody keeps the members from
-    /// trying at the same time.
+    /// Makes a leaderless follower campaign after `ticks`. The host uses this to stagger candidates.
     public mutating func seekElection(after ticks: Int) {
         if role == .follower, leader == nil { electionTimeout = electionElapsed + max(1, ticks) }
     }
@@ -141,9 +140,8 @@ extension RaftCore {
         term += 1
         vote = id
         emitHardState(&ready)
-        // The requests wait for the disk: they promise a log and a vote. An answer that outlives a crash must never
-        // elect a restarted node whose log is shorter than the one it asked with. Its own vote counts at
-        // `hardStateDurable`.
+        // The requests wait until the log and the vote are durable. Otherwise a late answer could elect a restarted
+        // node whose log is shorter than it claimed. The node's own vote counts in `hardStateDurable`.
         if Mutant.isOn(.voteRequestBeforeDurable) {
             requestVotes(.vote, term: term, force: force, into: &ready.messages)
         }
@@ -173,14 +171,14 @@ extension RaftCore {
         }
     }
 
-    /// Votes for whoever asks first in a term and has a log at least as complete (paper §5.2, §5.4.1). A learner votes
-    /// too: it may have been promoted without knowing it yet (etcd #10998).
+    /// Votes for the first candidate of a term whose log is at least as up to date (paper §5.2, §5.4.1). A learner
+    /// votes too: it may have been promoted without knowing it yet (etcd #10998).
     mutating func answerVote(_ request: Message, _ ready: inout Ready) {
         let isPre = request.kind == .preVote
         let isFree = vote == request.from || (vote == nil && leader == nil) || (isPre && request.term > term)
-        // It may have acknowledged what it has no more.
+        // A recovering member may have lost entries that it acknowledged.
         let isWhole = !isRecovering || Mutant.isOn(.recoveringVotes)
-        // The term may have moved past the leader that the promise was given to.
+        // The promise to the last leader holds even if the term has advanced since.
         let isPromisedAway = isPromised && !request.force
         let isUpToDate =
             request.logTerm > lastTerm || (request.logTerm == lastTerm && request.index >= lastIndex)
@@ -190,13 +188,13 @@ extension RaftCore {
         if isPre {
             if isGranted { answer.term = request.term }
             if !isUpToDate && !isPromisedAway { outrun(request) }
-            // Nor could a vote leave before the one that is on its way to the disk.
+            // Delay the answer while a vote is being written: a real vote could not be sent sooner either.
             if isVoteUnderWay { ready.afterDurable.append(answer) } else { ready.messages.append(answer) }
             return
         }
         if !isUpToDate && !isPromisedAway { outrun(request) }
         if isGranted {
-            // Of the leader that it elected earlier it hears by other messages.
+            // If a leader is known, only its appends and heartbeats reset the timer.
             if leader == nil { electionElapsed = 0 }
             if vote != request.from {
                 vote = request.from
@@ -206,7 +204,7 @@ extension RaftCore {
         if Mutant.isOn(.voteBeforeDurable) { ready.messages.append(answer) } else { ready.afterDurable.append(answer) }
     }
 
-    /// Tells the newest known commit: the candidate may act by members that are history.
+    /// Builds a refusal that carries the commit index, because the candidate's configuration may be outdated.
     func refusal(of request: Message) -> Message {
         var answer = message(request.kind == .preVote ? .preVoteResponse : .voteResponse, to: request.from)
         answer.reject = true
@@ -216,9 +214,8 @@ extension RaftCore {
         return answer
     }
 
-    /// Whoever asked can't win against this longer log, and nobody leads or has this node's vote: it tries soon in that
-    /// one's place. Otherwise all would wait for a whole loss time after a leader handed over to one that was not the
-    /// most complete.
+    /// Campaigns soon after refusing a candidate with a shorter log, if no leader is known and this node's vote is
+    /// free. Otherwise a handover to a lagging member would cost a whole loss time.
     private mutating func outrun(_ request: Message) {
         let isFree = vote == nil || request.term > term
         guard role == .follower, leader == nil, isFree, quorum.contains(request.from), !isRecovering else { return }
@@ -236,12 +233,12 @@ extension RaftCore {
         countVotes(reader, &ready)
     }
 
-    /// Requests for votes and refusals tell what the sender knows to be committed (tikv/raft-rs,
-    /// `maybe_commit_by_vote`): that holds in every term. Without it a group can be stuck for good, with one member
-    /// that may not campaign because it acts by members that are history, and refuses all others because its log is
-    /// longer: a leader that removed itself and is gone, whose followers don't know that the change is committed and
-    /// need its vote; a newcomer that restarted and does not know that it was promoted. True when a candidacy ended: it
-    /// was under such a configuration.
+    /// Adopts the commit index from a vote request or refusal of any term (tikv/raft-rs, `maybe_commit_by_vote`).
+    ///
+    /// Without this a group can be stuck forever: one member may not campaign under its configuration, yet refuses all
+    /// others because its log is longer. One example is a leader that removed itself, whose followers missed the commit
+    /// and still need its vote. Another is a restarted newcomer that missed its promotion.
+    /// - Returns: true if this ended a candidacy under an outdated configuration.
     mutating func learnCommit(_ index: LogIndex, _ entryTerm: Term, _ ready: inout Ready) -> Bool {
         guard role != .leader, index > commitIndex, log.term(at: index) == entryTerm else { return false }
         advanceCommit(to: index, &ready)
@@ -305,7 +302,8 @@ extension RaftCore {
         broadcastAppend(reader, &ready)
     }
 
-    /// The link to the leader broke. Others still refuse to help while they hear it, so a false alarm is harmless.
+    /// Handles a broken link to the leader. A false alarm is harmless: members in contact with the leader refuse to
+    /// vote.
     mutating func forgetLeader(_ ready: inout Ready) {
         guard role == .follower, leader != nil else { return }
         becomeFollower(term, leader: nil, &ready)
@@ -320,17 +318,17 @@ extension RaftCore {
         resign(&ready)
     }
 
-    /// Gives up whatever was sought or held. A leader asks its best follower to take over.
+    /// Ends a candidacy or leadership. A leader asks its best follower to take over.
     mutating func resign(_ ready: inout Ready) {
         if role == .leader, let successor = mostCompletePeer, progress[successor].match >= commitIndex {
-            // No condition on its log: this leadership ends here, so that the order can't become stale.
+            // This TimeoutNow names no log end: the leadership ends here, so the message can't become stale.
             ready.messages.append(message(.timeoutNow, to: progress[successor].id))
         }
         if role != .follower { becomeFollower(term, leader: nil, &ready) }
     }
 
-    /// A leader that hears no majority goes. It may be deaf and not mute (a link that is cut one way): then the others
-    /// would wait for as long again before they missed it, so it asks the most complete of them to take over at once.
+    /// Steps down after a failed quorum check, and asks the most up-to-date voter to campaign at once. If the link is
+    /// cut in one direction only, followers still receive heartbeats and would otherwise wait another loss time.
     private mutating func resignUnheard(_ ready: inout Ready) {
         let others = progress.indices.filter {
             progress[$0].isVoter && progress[$0].id != id && !progress[$0].isRecovering
@@ -341,8 +339,10 @@ extension RaftCore {
         becomeFollower(term, leader: nil, &ready)
     }
 
-    /// Who should lead when this leader goes: the most complete voter that is alive, or, when nothing is heard because
-    /// nothing happens, one that has everything. Nil when there is nobody.
+    /// Returns the best successor of this leader, or nil if there is none.
+    ///
+    /// It is the recently active voter with the highest match index or, in an idle group, a voter that has the whole
+    /// log.
     public func successor(where isWelcome: (NodeID) -> Bool = { _ in true }) -> NodeID? {
         guard role == .leader else { return nil }
         let candidates = progress.filter { $0.isVoter && $0.id != id && !$0.isRecovering && isWelcome($0.id) }
@@ -366,7 +366,7 @@ extension RaftCore {
     ) {
         guard role == .leader else { return }
         if target == id {
-            // The host changed its mind. An order that has left may still be obeyed.
+            // The host cancels the transfer. A TimeoutNow already sent may still take effect.
             transferTarget = nil
             leaveJointIfDue(reader, &ready)
             return
@@ -380,9 +380,9 @@ extension RaftCore {
         if progress[slot].match == lastIndex || isNearlyThere(slot) { sendTimeoutNow(to: slot, &ready) }
     }
 
-    /// With all entries on their way, and few, the order follows at once: one sync makes them and the target's vote
-    /// durable. A target that gets the order first ignores it, and its acknowledgement brings the next one. Behind many
-    /// entries the order would be so late that this leader has given the transfer up.
+    /// Whether TimeoutNow may follow the last few entries at once, so that one sync covers them and the target's vote.
+    /// If it overtakes them, the target ignores it, and the acknowledgement triggers another. Behind many entries it
+    /// would arrive after the transfer timed out.
     private func isNearlyThere(_ slot: Int) -> Bool {
         let member = progress[slot]
         return member.state == .replicate && member.next > lastIndex && member.window.bytes <= settings.appendBytesMax
@@ -396,9 +396,9 @@ extension RaftCore {
         ready.messages.append(order)
     }
 
-    /// Campaigns at once, without PreVote. An order that names another log end is from a transfer that was given up
-    /// since (raft-rs #234): while a transfer runs, nothing is appended. One that comes before a committed change was
-    /// applied waits for that: a leader that removes itself sends both together.
+    /// Campaigns at once, without PreVote. Nothing is appended during a transfer, so a message that names another log
+    /// end is from an abandoned one (raft-rs #234). The message waits for an unapplied committed change, because a
+    /// leader that removes itself sends both together.
     mutating func receiveTimeoutNow<Log: LogReader>(
         _ message: Message, _ reader: borrowing Log, _ ready: inout Ready
     ) {

@@ -1,8 +1,8 @@
-// A core as 128 bits, under other names of the nodes, for searches through all states of a small world. Two cores must
-// get the same bits exactly when no input could tell them apart: what is read again only after it was set anew (a
-// follower's knowledge of others, the answers to a candidacy that is over, timers after `forgetTime`) stays out.
+// Hashes a core to 128 bits, with renamed nodes, for exhaustive state search. Two cores must hash alike exactly when no
+// input can tell them apart. Fields that are overwritten before their next use are left out: a follower's progress
+// table, the votes of a finished candidacy, and timers after `forgetTime`.
 
-/// Two independent 64-bit mixes: one in 10^26 pairs of states is taken for one.
+/// Two independent 64-bit hashes. One in 10^26 pairs of states collides.
 package struct Fingerprint: Hashable, Sendable {
     package private(set) var low: UInt64 = 0x243F_6A88_85A3_08D3
     package private(set) var high: UInt64 = 0x1319_8A2E_0370_7344

@@ -22,9 +22,9 @@ extension RaftCore {
         follow(message, matched: proven, &ready)
     }
 
-    /// An append without the entries that this log has committed, which every later leader has too (paper §5.4); nil
-    /// when it brings nothing else. A leader that has not heard of the newest acknowledgements begins before the commit
-    /// index, and what stands behind it would have to be sent again.
+    /// Strips the entries that are committed here, which every later leader has too (paper §5.4); nil if none remain. A
+    /// leader that missed recent acknowledgements starts below the commit index, and would otherwise have to resend the
+    /// rest.
     private func uncommittedPart(of message: Message) -> Message? {
         if message.index >= commitIndex { return message }
         let committed = commitIndex - message.index
@@ -91,8 +91,8 @@ extension RaftCore {
         truncationTerm = term
     }
 
-    /// Takes back what waits in `ready` and names a void entry: the entry, acknowledgements of it, and appends of an
-    /// earlier leadership, for which the host would find no bytes any more.
+    /// Removes output that refers to truncated entries: the entries, their acknowledgements, and appends from an
+    /// earlier leadership, whose bytes the host no longer has.
     private func voidOutput(from index: LogIndex, _ ready: inout Ready) {
         while let last = ready.entries.last, last.index >= index { ready.entries.removeLast() }
         ready.messages.removeAll { message in
@@ -102,7 +102,7 @@ extension RaftCore {
         ready.afterDurable.removeAll { $0.kind == .appendResponse && !$0.reject && $0.index >= index }
     }
 
-    /// Tells where the logs may agree: the last entry here that is not of a newer term than the leader's at that place.
+    /// Rejects an append with a hint: the last entry at or before its index whose term is at most its `logTerm`.
     private func reject(_ message: Message, _ ready: inout Ready) {
         let hint = log.lastPosition(atMost: message.index, term: message.logTerm)
         var answer = self.message(.appendResponse, to: message.from)
@@ -114,7 +114,7 @@ extension RaftCore {
         ready.afterDurable.append(answer)
     }
 
-    /// Which attempt of the leader this answers, and in which recovery.
+    /// Tags a response with the leader's attempt and this member's recovery number.
     private func identify(_ answer: inout Message, as append: Message) {
         if append.kind == .append { answer.context = append.context }
         guard let recovery else { return }

@@ -9,15 +9,15 @@ struct Lease: Hashable, Sendable {
         var sequence: UInt64
         var age: Int
     }
-    /// Sent and not confirmed by a majority; ascending, at most one per tick.
+    /// Heartbeat rounds that no majority has confirmed yet; ascending, at most one per tick.
     private var rounds: [Round] = []
-    /// Since the newest round that a majority confirmed was sent.
+    /// Ticks since the newest confirmed round was sent.
     private(set) var age: Int?
-    /// An order to campaign may be on its way to a member whose log ends here. It can't win once a later entry is
+    /// The log end named by a TimeoutNow that may still be in transit. Its target can't win once a later entry is
     /// committed.
     var voidThrough: LogIndex?
 
-    /// Shorter than the members' promise by a fifth for clocks of unequal speed, and by the ticks that had begun.
+    /// The lease's length: the members' promise, minus a fifth for clock drift and one tick for rounding.
     static func ticks(_ settings: RaftCore.Settings) -> Int { settings.lossTicks * 4 / 5 - 1 }
 
     mutating func noteRound(_ sequence: UInt64) {
@@ -60,8 +60,8 @@ extension RaftCore {
         return lease.voidThrough.map { commitIndex > $0 } ?? true
     }
 
-    /// What a voter owes the leader it last heard: to help nobody else for the loss time, whatever it has learned
-    /// since. It counts from the start of the process too, because a restart forgets whom it heard.
+    /// Whether this voter must still refuse other candidates: for one loss time after its last contact with a leader,
+    /// whatever happens meanwhile. A restart forgets that contact, so startup also counts as one.
     var isPromised: Bool { settings.leaseReads && promiseElapsed < settings.lossTicks }
 
     mutating func leaseRead(context: UInt64, _ ready: inout Ready) {

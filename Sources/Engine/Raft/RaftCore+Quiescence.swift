@@ -1,14 +1,14 @@
-// Sleep for groups in which nothing happens (CockroachDB's quiescence), opt-in: no heartbeats, no timers, until
-// anything happens to any member. Only a member that holds every entry and knows it committed may fall asleep, and
-// nobody may sleep through a message. The host watches over the leader's node for all its groups at once and says
-// `forgetLeader` when it is gone.
+// Optional sleep for idle groups (CockroachDB's quiescence): no heartbeats or timers until a member has an event. A
+// member may sleep only if it has every entry and knows that all are committed. Messages wake it. The host watches the
+// leader's node for all groups at once and sends `forgetLeader` when that node is lost.
 
 extension RaftCore {
     /// Leader: tells everybody to sleep once all are equal and nothing is under way. True when the group sleeps.
     mutating func sleepIfIdle(_ ready: inout Ready) -> Bool {
         if settings.quiesceTicks == 0 { return false }
         idleTicks = isIdle ? idleTicks + 1 : 0
-        // Not part of `isIdle`: the check of the quorum forgets it every `lossTicks`, which may be less than this time.
+        // Activity is not part of `isIdle`: the quorum check clears it every `lossTicks`, which may be less than
+        // `quiesceTicks`.
         if idleTicks < settings.quiesceTicks || !isEveryoneActive { return false }
         for slot in progress.indices where progress[slot].id != id {
             var heartbeat = message(.heartbeat, to: progress[slot].id)
@@ -17,7 +17,7 @@ extension RaftCore {
             heartbeat.force = true
             ready.messages.append(heartbeat)
         }
-        // In sleep nothing ages, so nothing may be left that ages.
+        // A sleeping group counts no ticks, so its lease would never expire.
         voidLease()
         isAsleep = true
         return true
@@ -37,8 +37,8 @@ extension RaftCore {
         progress.allSatisfy { $0.id == id || $0.recentActive }
     }
 
-    /// Follower: a member that lacks something or waits for an answer to a read, whose time would stand still, stays
-    /// awake, and its answer wakes the leader.
+    /// Puts a follower to sleep on the leader's request. It stays awake if it is behind, or has a pending read, which
+    /// could not time out in sleep. Its response then wakes the leader.
     mutating func fallsAsleep(_ heartbeat: Message) -> Bool {
         guard heartbeat.force, settings.quiesceTicks > 0, !isRecovering, reads.count == 0 || Mutant.isOn(.readerSleeps)
         else { return false }
@@ -48,7 +48,7 @@ extension RaftCore {
         return true
     }
 
-    /// Time and completions of old work let a group sleep; everything else wakes it.
+    /// Wakes the group, except for ticks, pauses, completions and repeated requests to sleep.
     mutating func wake(for input: Input, _ ready: inout Ready) {
         switch input {
         case .tick, .appendDurable, .hardStateDurable, .applied, .entriesAvailable, .paused:

@@ -75,7 +75,7 @@ extension RaftCore {
         }
     }
 
-    /// The own term has its first commit: the commit index is now known to be the newest there was.
+    /// Admits the reads that waited for this term's first commit, which proves the commit index current.
     mutating func admitWaitingReads(_ ready: inout Ready) {
         if reads.waiting.isEmpty { return }
         let waiting = reads.waiting

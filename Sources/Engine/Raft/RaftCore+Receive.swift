@@ -25,7 +25,7 @@ extension RaftCore {
         }
     }
 
-    /// The lease on votes: who heard from a leader within the loss time helps nobody to depose it (thesis §4.2.3).
+    /// Whether this member refuses votes because it had contact with a leader within the loss time (thesis §4.2.3).
     var isInLease: Bool {
         isPromised || (settings.checkQuorum && leader != nil && electionElapsed < pace.lossTicks)
     }
@@ -49,8 +49,8 @@ extension RaftCore {
         return true
     }
 
-    /// A deposed leader, or a candidate that lags, must learn the term or it would never get on: with PreVote and the
-    /// lease nothing else tells it (etcd-io/raft, `Step`, "free stuck candidates").
+    /// Tells a deposed leader or a lagging candidate the current term. With PreVote and the lease, it would otherwise
+    /// never learn it (etcd-io/raft, `Step`, "free stuck candidates").
     private mutating func answerOlderTerm(_ message: Message, _ ready: inout Ready) {
         switch message.kind {
         case .append, .heartbeat, .snapshot:
@@ -59,18 +59,18 @@ extension RaftCore {
         case .preVote:
             ready.messages.append(refusal(of: message))
         case .vote:
-            // Without PreVote nothing else tells it, and each of its terms would cost it another timeout.
+            // Without PreVote, the candidate would otherwise need one timeout for each term that it is behind.
             if !Mutant.isOn(.staleNotAnswered) { tellTerm(refusal(of: message), &ready) }
         case .preVoteResponse, .voteResponse:
-            // A voter that was removed, and so moves to no new term, refuses in its old one. What it knows to be
-            // committed holds in every term.
+            // A removed voter enters no new term, so it refuses in its old one. Its commit index is valid in every
+            // term.
             if message.reject { _ = learnCommit(message.commit, message.logTerm, &ready) }
         default:
             break
         }
     }
 
-    /// Not before the term is on disk: a candidate with a stuck disk must not depose a leader that works.
+    /// Sends the answer once the term is durable: a candidate with a stalled disk must not depose a working leader.
     private func tellTerm(_ answer: Message, _ ready: inout Ready) {
         if durableHardState.term < term {
             ready.afterDurable.append(answer)
@@ -81,8 +81,8 @@ extension RaftCore {
 
     private mutating func receiveFromLeader(_ message: Message, _ ready: inout Ready) {
         if role == .leader { return }
-        // At most one leader per term: whoever leads this one is it. A candidate of the same term gives up and keeps
-        // its vote (clearing it made two leaders in CCF #8094).
+        // A term has at most one leader, so the sender is it. A candidate of the same term steps down and keeps its
+        // vote (clearing it made two leaders in CCF #8094).
         if role != .follower || leader != message.from {
             becomeFollower(term, leader: message.from, &ready)
         }

@@ -1,26 +1,27 @@
-// A member whose log holds less than it once did (a folder that was deleted, a tail that a disk forgot). It may have
-// acknowledged entries that it has no more, so it gives nobody a vote and does not campaign, or a majority that counts
-// it could forget what was committed. It follows as usual, and what it acknowledges now it has. It is whole once its
-// disk holds the leader's log up to where that ended after this member had asked for it: everything that it ever
-// acknowledged and that is or can be committed lies below. (The recovery of Viewstamped Replication Revisited, §4.3,
-// with the log in the place of the state.) What was sent before it asked must never count as an answer.
+// Recovery of a member that lost log entries (a deleted folder, a tail that the disk dropped). It may have acknowledged
+// those entries, so it neither votes nor campaigns; otherwise a majority could forget a commit. It follows the leader
+// as usual, and its new acknowledgements count.
+//
+// The member asks the leader for its last index, the target, and has recovered once its durable log matches up to
+// there. The target covers every entry that the member acknowledged and that is or can be committed. A message sent
+// before the request must never count as the answer. This is the recovery of Viewstamped Replication Revisited, §4.3,
+// with the log in place of the state.
 
-/// The way back of one member, from its start or the moment in which it saw the loss.
+/// The state of one recovery, which begins at startup or when the member detects the loss.
 struct Recovery: Hashable, Sendable {
     /// The lower bits of a message's `context` count the leader's attempts (``Progress/attempt``).
     static let numberShift: UInt64 = 24
 
-    /// Drawn anew at each start; its lower bits are zero and it is never zero. Below ``RaftCore/positionMax``, because
-    /// it travels in the place of a commit index, and peers drop numbers that no log reaches. A leader repeats it in
-    /// its appends.
+    /// A random nonzero id with zero lower bits, drawn anew at each start. The leader echoes it in appends. It is below
+    /// `RaftCore.positionMax`, because it travels in the `commit` field and peers drop larger values.
     let number: UInt64
-    /// Where the log of the present leader ended after it had heard the number; nil until it says so.
+    /// The current leader's last index when it learned of this recovery; nil until it answers.
     var target: LogIndex?
-    /// The log is the present leader's up to here.
+    /// The log matches the current leader's up to this index.
     var matched: LogIndex = 0
-    /// The mark was handed to storage.
+    /// Whether the recovery flag was handed to storage.
     var isMarked = false
-    /// Ticks since a leader was known, or since all were asked for one.
+    /// Ticks without a leader since the member last asked all peers for a target.
     var leaderlessTicks = 0
 
     init(drawnFrom random: inout SplitMix64) {
@@ -28,7 +29,7 @@ struct Recovery: Hashable, Sendable {
         number = drawn == 0 ? 1 << Self.numberShift : drawn
     }
 
-    /// Another leader, or none: it knows nothing of this member's question.
+    /// Resets the progress after a leader change, because a new leader has not seen the request.
     mutating func forgetLeader() {
         target = nil
         matched = 0
@@ -36,17 +37,19 @@ struct Recovery: Hashable, Sendable {
 }
 
 extension RaftCore {
-    /// The log lost entries and is being filled up by a leader: this member does not vote. A sole voter never gets out
-    /// of this by itself; neither does a group in which a majority is recovering and nobody leads.
+    /// Whether this member lost log entries and may not vote until a leader has restored them.
+    ///
+    /// A sole voter never recovers by itself. Neither does a leaderless group in which a majority is recovering.
     public var isRecovering: Bool { recovery != nil }
 
-    /// What a leader says this member has acknowledged, and what is here, can't both be true.
+    /// Starts a recovery if a heartbeat shows that this member acknowledged entries that it no longer has.
     mutating func noticeLoss(_ heartbeat: Message) {
         guard !heartbeat.force, max(heartbeat.commit, heartbeat.index) > lastIndex, recovery == nil else { return }
         recovery = Recovery(drawnFrom: &random)
     }
 
-    /// The log must not grow before the mark is on disk: it would hide the loss from the next start. False until then.
+    /// Persists the recovery flag and returns whether it is durable. Until then the log must not grow, because that
+    /// would hide the loss after a restart.
     mutating func hasDurableMark(_ ready: inout Ready) -> Bool {
         if durableHardState.isRecovering || Mutant.isOn(.recoveryUnmarked) { return true }
         if recovery?.isMarked == false {
@@ -56,7 +59,7 @@ extension RaftCore {
         return false
     }
 
-    /// An append or a snapshot of the present leader fits: the logs are the same up to `matched`.
+    /// Advances the recovery after an append or snapshot proved that the logs match up to `matched`.
     mutating func follow(_ message: Message, matched: LogIndex, _ ready: inout Ready) {
         guard var way = recovery else { return }
         way.matched = max(way.matched, matched)
@@ -68,7 +71,7 @@ extension RaftCore {
         finishRecovery(&ready)
     }
 
-    /// Whole again, if the disk has what it takes.
+    /// Ends the recovery once the log is durable up to the target.
     mutating func finishRecovery(_ ready: inout Ready) {
         guard let way = recovery, let target = way.target, let leader, min(way.matched, durableIndex) >= target
         else { return }
@@ -92,8 +95,8 @@ extension RaftCore {
         ready.afterDurable.append(question)
     }
 
-    /// Whoever leads may be asleep, with nothing to do, and this member may not campaign, which would wake it: so it
-    /// asks everybody.
+    /// Asks all members for a target while no leader is known. The leader may be asleep, and this member can't wake it
+    /// by campaigning.
     mutating func tickRecovery(_ ready: inout Ready) {
         guard leader == nil else {
             recovery?.leaderlessTicks = 0
@@ -105,12 +108,12 @@ extension RaftCore {
         for member in configuration.members where member != id { askForTarget(member, &ready) }
     }
 
-    /// The leader's side: true when `answer` is about a recovery and says nothing that could be counted.
+    /// Tracks a member's recovery on the leader. Returns true if `answer` must not be processed as a normal response.
     mutating func noteRecovery<Log: LogReader>(
         _ slot: Int, _ answer: Message, _ reader: borrowing Log, _ ready: inout Ready
     ) -> Bool {
         if !answer.force {
-            // From before the loss, unless it repeats the number: that of a member that is whole by now.
+            // The answer predates the loss unless it echoes the recovery number. If it does, the member has recovered.
             guard progress[slot].isRecovering else { return false }
             let number = progress[slot].recovery >> Recovery.numberShift
             if answer.context >> Recovery.numberShift != number { return true }

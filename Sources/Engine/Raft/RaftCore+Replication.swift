@@ -22,18 +22,17 @@ extension RaftCore {
     /// Tells a member the commit index if that is news.
     mutating func announceCommit<Log: LogReader>(to slot: Int, _ reader: borrowing Log, _ ready: inout Ready) {
         guard progress[slot].state == .replicate, progress[slot].canBumpCommit(commitIndex) else { return }
-        // A member that still owes acknowledgements hears of it when the last one arrives, or with entries that come
-        // before: it applies nothing that its own disk has not got. But a change may remove this leader, which then has
-        // no later.
+        // Wait for the member's last acknowledgement or for the next entries: it applies only durable entries anyway.
+        // Don't wait during a membership change, which may remove this leader first.
         guard progress[slot].window.sent.isEmpty || !configurationEntries.isEmpty else { return }
-        // All that it could acknowledge is acknowledged.
+        // The member need not answer if it has already acknowledged everything.
         let needsNoAnswer = progress[slot].window.sent.isEmpty && !progress[slot].isRecovering
         if sendAppend(to: slot, evenIfEmpty: true, reader, &ready), needsNoAnswer {
             ready.messages[ready.messages.count - 1].force = true
         }
     }
 
-    /// A probe brings no more bytes of entries than this: it may be wrong about where they belong, or be late itself.
+    /// The most entry bytes in a probe. They may be wasted, because a probe can name the wrong position or arrive late.
     static let probeBytesMax = 4096
 
     /// Sends one append. True when a message left.
@@ -57,7 +56,7 @@ extension RaftCore {
                 precondition(found.first?.index == previous + 1, "the log reader answered with other entries")
                 entries = found
             case .pending:
-                // A probe finds out as much without them.
+                // A probe works just as well without entries.
                 if isProbe { break }
                 progress[slot].awaitsEntries = true
                 return false
@@ -143,14 +142,15 @@ extension RaftCore {
         return .entries(Array(ready.entries[start..<end]))
     }
 
-    /// A member that was not heard from gets no snapshot: the next heartbeat answer brings it back here.
+    /// Requests a snapshot for an active member. For a silent one, its next heartbeat response triggers the request.
     private mutating func requireSnapshot(_ slot: Int, _ ready: inout Ready) {
         if !progress[slot].recentActive { return }
         progress[slot].becomeSnapshot()
         ready.snapshotsNeeded.append(progress[slot].id)
     }
 
-    /// Heartbeats carry min(match, commit): a higher commit could name entries which the member has of another leader.
+    /// Heartbeats carry min(match, commit): a higher index could commit entries that the member got from another
+    /// leader.
     mutating func broadcastHeartbeat(_ ready: inout Ready) {
         heartbeatElapsed = 0
         if settings.leaseReads {
@@ -162,7 +162,7 @@ extension RaftCore {
         for slot in progress.indices where progress[slot].id != id {
             var heartbeat = message(.heartbeat, to: progress[slot].id)
             heartbeat.commit = Mutant.isOn(.heartbeatFullCommit) ? commitIndex : min(progress[slot].match, commitIndex)
-            // What the member acknowledged: it knows from this when its disk has lost it.
+            // The match index lets the member detect that its disk lost acknowledged entries.
             heartbeat.index = progress[slot].match
             progress[slot].mayResend = true
             heartbeat.context = reads.newestSequence
@@ -202,8 +202,8 @@ extension RaftCore {
         _ slot: Int, _ message: Message, _ reader: borrowing Log, _ ready: inout Ready
     ) {
         if progress[slot].isLate(message.context) && !Mutant.isOn(.lateAnswersResend) { return }
-        // Both sides skip a whole term at a time: the follower did, now what the leader has at its hint. Where the
-        // terms are equal, so are the logs up to there.
+        // Skip whole terms, as the follower did for its hint. If the terms at the hint are equal, the logs match up to
+        // there.
         var hint = message.rejectHint
         if message.logTerm > 0 { hint = log.lastPosition(atMost: hint, term: message.logTerm).index }
         let isExact = hint == message.rejectHint && log.term(at: hint) == message.logTerm
@@ -211,9 +211,9 @@ extension RaftCore {
         replicate(to: slot, reader, &ready)
     }
 
-    /// A heartbeat answer proves the way is open: whatever waited for a lost answer is tried again, with an empty
-    /// append whose answer shows what was lost. Once for each round of heartbeats: after a pause many answers come
-    /// together.
+    /// A heartbeat response proves that the link works, so the leader sends an append, possibly empty, whose answer
+    /// reveals lost messages. It does so once per heartbeat round, because many responses arrive together after a
+    /// pause.
     mutating func receiveHeartbeatResponse<Log: LogReader>(
         _ message: Message, _ reader: borrowing Log, _ ready: inout Ready
     ) {
@@ -251,7 +251,7 @@ extension RaftCore {
 
     // MARK: Commit
 
-    /// A commit waits for this leader's own disk and for nobody else.
+    /// Whether only this leader's own log write delays a commit.
     public var awaitsOwnDisk: Bool {
         guard role == .leader, durableIndex < lastIndex else { return false }
         let agreed = quorum.agreed { node in
@@ -275,11 +275,12 @@ extension RaftCore {
         return true
     }
 
-    /// Everything up to `index`, whose entry had `term` when it was handed over, is durable. Two guards against
-    /// counting a write that was overwritten meanwhile (etcd-io/raft `rawnode.go`, ABA): the entry must still have that
-    /// term, and after a cut in term T only completions that follow the durability of a hard state of term T or newer
-    /// count. A log is cut at most once per term, so storage being FIFO, everything handed over before the cut was
-    /// reported before it.
+    /// Records that the log is durable up to `index`, whose entry had `entryTerm` when it was submitted.
+    ///
+    /// Two guards reject a write that was overwritten meanwhile (etcd-io/raft `rawnode.go`, ABA). The entry must still
+    /// have that term. And after a truncation in term T, completions count only once a hard state of term T or newer is
+    /// durable. Storage is FIFO and a log is truncated at most once per term, so all earlier writes were reported by
+    /// then.
     mutating func appendDurable<Log: LogReader>(
         _ index: LogIndex, _ entryTerm: Term, _ reader: borrowing Log, _ ready: inout Ready
     ) {

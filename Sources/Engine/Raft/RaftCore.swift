@@ -4,7 +4,7 @@
 // randomness, iterate a hashed collection or hold an entry's bytes; the same value run in the simulator is the one that
 // ships.
 //
-// What the host has to keep:
+// The host's contract:
 // 1. One `Ready` per group travels through every call and collects work until the host drains it (`removeAll`).
 //    Entries still in `ready.entries` are read from there. Everything else, up to `lastIndex`, must be answerable by
 //    the `LogReader` at the next call: the host indexes the headers of `ready.entries` in the same turn in which it
@@ -21,6 +21,8 @@
 public struct RaftCore: Hashable, Sendable {
     /// Tuning; ticks are 10 ms by convention.
     public struct Settings: Hashable, Sendable {
+        /// The loss time, which is the base of the election timeout.
+        ///
         /// A follower that hears no leader for a time drawn from `[lossTicks, 2 * lossTicks)` starts an election; a
         /// leader that hears no quorum for this long steps down; votes are refused for this long after hearing a
         /// leader.
@@ -30,15 +32,20 @@ public struct RaftCore: Hashable, Sendable {
         public var retryTicks = 3..<8
         /// Delay before the election that ``Input/forgetLeader`` starts, in addition to the next tick.
         public var forgetTicks = 0..<4
+        /// Ticks between a leader's heartbeats.
         public var heartbeatTicks = 5
-        /// Members learn of a commit as soon as they owe nothing. Otherwise they learn it with the next entries, or at
-        /// the next tick: a message less for each commit, in groups that are read at their leaders.
+        /// Whether the leader announces a commit as soon as a member has no appends in flight.
+        ///
+        /// If false, members learn of it with the next entries or tick. That saves a message per commit in groups that
+        /// are read at the leader.
         public var announcesCommits = true
         /// How long a member does not campaign after ``Input/storageStalled``.
         public var stallTicks = 100
         /// Bytes of entries in one append message (at least one entry is sent whatever its size).
         public var appendBytesMax = 1 << 20
+        /// The most unacknowledged appends per member.
         public var inflightMessagesMax = 256
+        /// The unacknowledged bytes per member at which the leader stops sending entries.
         public var inflightBytesMax = 8 << 20
         /// Bytes of proposals that are not committed yet; each entry counts ``entryOverheadBytes`` more.
         public var uncommittedBytesMax = 256 << 20
@@ -46,38 +53,44 @@ public struct RaftCore: Hashable, Sendable {
         public var readsPendingMax = 4096
         /// Ticks after which a read that was forwarded to the leader without an answer is dropped.
         public var readForwardTicks = 15
+        /// Whether a member checks that it could win before it raises its term (PreVote, thesis §9.6).
         public var preVote = true
+        /// Whether a leader steps down after a loss time without contact to a majority (CheckQuorum, thesis §6.2).
         public var checkQuorum = true
-        /// Lease reads are allowed: members then keep the promise of ``RaftCore/isPromised``, also after a start and
-        /// when the link to the leader breaks, which makes failover slower. Equal on all members; needs `checkQuorum`.
+        /// Whether lease reads are allowed. It must be equal on all members and needs `checkQuorum`.
+        ///
+        /// Members then refuse to vote for one loss time after leader contact or startup, even if the link to the
+        /// leader breaks. This slows failover.
         public var leaseReads = false
         /// Ticks that this member waits in addition before its first try of an election: 0 for the preferred leader.
         public var priorityDelayTicks = 0
         /// A group whose members are all equal sleeps after this many idle ticks, without heartbeats or timers; 0 for
         /// never. The host wakes it with ``Input/forgetLeader`` when the leader's node is gone. Equal on all members.
         public var quiesceTicks = 0
+        /// Creates the default settings.
         public init() {}
     }
 
-    /// Times that follow the network: never shorter than in ``Settings``, which stay the measure of leases and
-    /// promises. Members may differ in them.
+    /// Election timeouts adapted to the network. They may differ between members and are never shorter than in
+    /// ``Settings``. Leases and promises always use the settings.
     public struct Pace: Hashable, Sendable {
         /// As ``Settings/lossTicks``, for elections and for the check of the quorum.
         public var lossTicks: Int
         /// As ``Settings/retryTicks``.
         public var retryTicks: Range<Int>
 
-        /// The times of the settings.
+        /// Creates a pace with the configured timeouts.
         public init(_ settings: Settings) {
             lossTicks = settings.lossTicks
             retryTicks = settings.retryTicks
         }
 
-        /// The times of the settings, longer where messages need it: a candidacy lasts as long as an answer may take,
-        /// and the loss time twice as long, in which both rounds of an election fit.
+        /// Creates a pace for a measured network. A candidacy lasts at least one round trip, and the loss time at least
+        /// two, for both rounds of an election.
         /// - Parameters:
-        ///   - answerTicks: within which an answer comes, its jitter included.
-        ///   - lossTicksMax: bounds the loss time from above.
+        ///   - settings: the minimum timeouts.
+        ///   - answerTicks: the round-trip time, including jitter.
+        ///   - lossTicksMax: the upper bound of the adapted loss time.
         public init(_ settings: Settings, answerTicks: Int, lossTicksMax: Int) {
             self.init(settings)
             let answer = min(max(0, answerTicks), max(0, lossTicksMax / 2))
@@ -88,27 +101,29 @@ public struct RaftCore: Hashable, Sendable {
         }
     }
 
-    /// What the host found on disk.
+    /// The state that the host found on disk at startup.
     public struct Restored: Hashable, Sendable {
-        /// As it is on disk.
+        /// The stored term, vote and commit index.
         public var hardState: HardState
-        /// The log holds less than it once did, as a state file, a list of members or a store shows. The core then has
-        /// ``HardState/isRecovering`` written before the log grows; say it at every start until it is on disk.
+        /// Whether a state file, membership file or store shows that the log lost entries. The core then persists
+        /// ``HardState/isRecovering`` before the log grows. Set this at every start until that flag is durable.
         public var isDamaged = false
-        /// What precedes the log.
+        /// The entry before the log's first one.
         public var snapshot: SnapshotPoint
+        /// The index of the log's last entry.
         public var lastIndex: LogIndex
         /// The runs of terms of the log, ascending.
         public var termStarts: [TermStart]
         /// A lower bound of the commit index, beside ``HardState/commit``. It must have been made durable after the
         /// entries that it covers: a newer one could name an old entry that was still to be cut when the node crashed.
         public var commit: LogIndex
-        /// Applied by the state machine; what a state machine makes durable must be in the durable log too.
+        /// The state machine's applied index. The durable log must reach at least this far.
         public var applied: LogIndex
         /// Entries of kind ``EntryKind/configuration`` above `applied`, ascending. Without them the core could campaign
         /// under a configuration that is already history.
         public var configurationEntries: [LogIndex] = []
 
+        /// Creates a restored state. The defaults describe a new, empty member.
         public init(
             hardState: HardState = HardState(), snapshot: SnapshotPoint = SnapshotPoint(), lastIndex: LogIndex = 0,
             termStarts: [TermStart] = [], commit: LogIndex = 0, applied: LogIndex = 0,
@@ -130,18 +145,26 @@ public struct RaftCore: Hashable, Sendable {
     /// Charged per proposed entry on top of its bytes, so that empty entries are bounded too.
     public static let entryOverheadBytes = 32
 
+    /// This member's id.
     public let id: NodeID
+    /// The settings that the core was created with.
     public let settings: Settings
 
     // Persistent state (paper figure 2).
+    /// The current term.
     public internal(set) var term: Term
+    /// The candidate that this member voted for in the current term, if any.
     public internal(set) var vote: NodeID?
     var log: TermRuns
 
     // Volatile state.
+    /// This member's current role.
     public internal(set) var role = Role.follower
+    /// The leader of the current term, if known.
     public internal(set) var leader: NodeID?
+    /// The newest entry known to be committed.
     public internal(set) var commitIndex: LogIndex
+    /// The newest entry that the host has reported as applied.
     public internal(set) var appliedIndex: LogIndex
     /// Entries up to here are on this node's disk.
     public internal(set) var durableIndex: LogIndex
@@ -154,7 +177,7 @@ public struct RaftCore: Hashable, Sendable {
     var truncationTerm: Term = 0
 
     // Members.
-    /// As of the last applied change.
+    /// The members as of the last applied change.
     public internal(set) var configuration: Configuration
     var quorum: JointMajority
     /// Every member, ascending by id.
@@ -165,6 +188,7 @@ public struct RaftCore: Hashable, Sendable {
     // Timers, in ticks.
     var electionElapsed = 0
     var electionTimeout = 0
+    /// The election timeouts in effect.
     public private(set) var pace: Pace
     var heartbeatElapsed = 0
     var stallTicksLeft = 0
@@ -174,13 +198,15 @@ public struct RaftCore: Hashable, Sendable {
     var promiseElapsed = 0
     /// An order to campaign that came before a committed change of the members was applied.
     var heldOrder: Message?
+    /// Whether the member is quiescent: it sends no heartbeats and runs no election timer.
     public internal(set) var isAsleep = false
     var idleTicks = 0
     var random: SplitMix64
 
-    // The leader's own.
+    // Leader state.
     /// The first entry of this leadership (its no-op).
     var leadershipStart: LogIndex = 0
+    /// The target of the running leadership transfer, if any.
     public internal(set) var transferTarget: NodeID?
     /// No change is accepted before this entry is applied.
     var configurationBarrier: LogIndex = 0
@@ -191,7 +217,8 @@ public struct RaftCore: Hashable, Sendable {
     /// Nil unless this member's log lost entries and was not filled up since.
     var recovery: Recovery?
 
-    /// A member that starts, as a follower. `seed` decides its timers; give every node and start another one.
+    /// Creates a member that starts as a follower. `seed` randomizes its timers; use a different one for every node and
+    /// start.
     public init(
         id: NodeID, voters: [NodeID], learners: [NodeID] = [], restored: Restored, settings: Settings, seed: UInt64
     ) {
@@ -199,8 +226,9 @@ public struct RaftCore: Hashable, Sendable {
         self.init(id: id, configuration: configuration, restored: restored, settings: settings, seed: seed)
     }
 
-    /// As above, with the configuration as of `restored.applied`. A member that joins starts with the first one of the
-    /// group (the one before any change), or with an empty one if a snapshot will bring it.
+    /// Creates a follower with the configuration as of `restored.applied`.
+    ///
+    /// A joining member passes the group's original configuration, or an empty one if a snapshot will bring it.
     public init(id: NodeID, configuration: Configuration, restored: Restored, settings: Settings, seed: UInt64) {
         precondition(restored.commit <= restored.lastIndex, "the commit index lies beyond the log: entries were lost")
         precondition(restored.applied <= restored.lastIndex, "the state machine is ahead of the log: entries were lost")
@@ -208,13 +236,13 @@ public struct RaftCore: Hashable, Sendable {
         self.settings = settings
         pace = Pace(settings)
         log = TermRuns(base: restored.snapshot, lastIndex: restored.lastIndex, starts: restored.termStarts)
-        // A crash may leave entries of a term whose hard state was not written yet. No vote of that term left then.
+        // A crash may leave entries of a term whose hard state was not written. No vote was sent in that term.
         let isLogAhead = log.lastTerm > restored.hardState.term
         term = isLogAhead ? log.lastTerm : restored.hardState.term
         vote = isLogAhead ? nil : restored.hardState.vote
         configurationEntries = restored.configurationEntries
         let stored = restored.hardState
-        // A commit index beyond the log is the evidence of a loss. Of a log that lost entries it says nothing any more.
+        // A commit index beyond the log proves a loss. After a loss, the stored commit index can't be used.
         let isDamaged = restored.isDamaged || (stored.commit > restored.lastIndex && !stored.isRecovering)
         let known = isDamaged || stored.isRecovering ? 0 : stored.commit
         let proven = Self.provenCommit(by: configurationEntries)
@@ -223,7 +251,7 @@ public struct RaftCore: Hashable, Sendable {
         durableIndex = restored.lastIndex
         emittedCommit = commitIndex
         durableCommit = commitIndex
-        // What the log shows of a term is as durable as a hard state.
+        // A term found in the log is as durable as one in the hard state.
         durableHardState = HardState(
             term: term, vote: vote, commit: commitIndex, isRecovering: stored.isRecovering)
         self.configuration = configuration
@@ -235,22 +263,28 @@ public struct RaftCore: Hashable, Sendable {
         resetElectionTimer()
     }
 
+    /// The index of the log's last entry, durable or not.
     public var lastIndex: LogIndex { log.lastIndex }
+    /// The term of the log's last entry.
     public var lastTerm: Term { log.lastTerm }
     /// The entry before the log's first one.
     public var snapshot: SnapshotPoint { log.base }
+    /// The voters; in a joint configuration, only the incoming ones.
     public var voters: [NodeID] { configuration.voters }
+    /// The state to persist. Its commit index never exceeds the durable index.
     public var hardState: HardState {
         HardState(term: term, vote: vote, commit: min(commitIndex, durableIndex), isRecovering: isRecovering)
     }
+    /// The current role and leader.
     public var softState: SoftState { SoftState(role: role, leader: leader) }
+    /// Whether this member is a voter, in either half of a joint configuration.
     public var isVoter: Bool { quorum.contains(id) }
     /// It may become leader: a voter, whose disk works and whose configuration is the newest committed one.
     var mayCampaign: Bool {
         guard isVoter || Mutant.isOn(.learnerCampaigns), stallTicksLeft == 0, !isRecovering else { return false }
         return !hasUnappliedChange || Mutant.isOn(.campaignBeforeApply)
     }
-    /// A leader that has committed an entry of its own term knows every earlier commit (paper §8).
+    /// Whether this leader has committed an entry of its own term, and so knows every earlier commit (paper §8).
     public var hasCommittedInTerm: Bool { role == .leader && commitIndex >= leadershipStart }
 
     /// The term of the entry at `index`; nil when it is compacted or beyond the end.
@@ -344,7 +378,7 @@ public struct RaftCore: Hashable, Sendable {
         leaveJointIfDue(reader, &ready)
     }
 
-    /// Sets everything back that only time moves, for searches through states in which elections come at any moment.
+    /// Resets all timers, for state searches in which an election may start at any moment.
     package mutating func forgetTime() {
         random = SplitMix64(seed: 0)
         electionElapsed = 0
@@ -353,8 +387,8 @@ public struct RaftCore: Hashable, Sendable {
         campaigns = 0
     }
 
-    /// Takes times that the host has measured. A timeout that runs grows with them; otherwise they count from the next
-    /// one.
+    /// Adopts timeouts that the host has measured. A longer loss time extends the running timeout; a shorter one
+    /// applies from the next.
     public mutating func setPace(_ newPace: Pace) {
         precondition(newPace.lossTicks >= settings.lossTicks, "no time falls below the settings'")
         electionTimeout += max(0, newPace.lossTicks - pace.lossTicks)

@@ -3,9 +3,9 @@
 // everything in `messages` may leave at once. Storage work must be carried out in the order in which it was drained,
 // and `afterDurable` waits for all work drained before it too, even when its own drain had none.
 
-/// Work that the host has to do for one group. Reused between turns: `removeAll` keeps the capacity.
+/// The core's output for the host to carry out. Reused between turns: `removeAll` keeps the capacity.
 public struct Ready: Sendable {
-    /// May be sent before anything is durable: the leader's appends and heartbeats, pre-votes, read confirmations.
+    /// Messages that may be sent before anything is durable: appends, heartbeats, pre-votes, read confirmations.
     public var messages: [Message] = []
 
     /// The log must be replaced by the received snapshot that ends here; comes before the fields below.
@@ -16,11 +16,11 @@ public struct Ready: Sendable {
     public var truncateFrom: LogIndex?
     /// New term or vote to persist, or the commit of a change of the members; nil when none of them changed.
     public var hardState: HardState?
-    /// Leave only after everything above, and all storage work drained earlier, is durable: requests for votes and
-    /// answers to them, answers to appends.
+    /// Messages to send only after this and all earlier storage writes are durable: vote requests, vote responses and
+    /// append responses.
     public var afterDurable: [Message] = []
 
-    /// Entries up to here are committed and may be applied, when that moved (``RaftCore/applicableIndex``).
+    /// The new ``RaftCore/applicableIndex``, if it advanced. The host may apply entries up to it.
     public var commit: LogIndex?
     /// Confirmed reads: serve them once the state machine has applied `index`.
     public var reads: [ReadState] = []
@@ -34,13 +34,15 @@ public struct Ready: Sendable {
     /// and say ``Input/snapshotFinished(_:index:)`` when that is over.
     public var snapshotsNeeded: [NodeID] = []
 
+    /// Creates an empty output.
     public init() {}
 
-    /// True when this drain has storage work of its own.
+    /// Whether this output contains anything to write to storage.
     public var needsStorage: Bool {
         snapshot != nil || !entries.isEmpty || truncateFrom != nil || hardState != nil
     }
 
+    /// Clears all fields and keeps the arrays' capacity.
     public mutating func removeAll() {
         messages.removeAll(keepingCapacity: true)
         snapshot = nil
@@ -59,8 +61,11 @@ public struct Ready: Sendable {
 
 /// A read that may be answered from state that covers `index` (thesis §6.4, ReadIndex).
 public struct ReadState: Hashable, Sendable {
+    /// The context that the host passed with the read request.
     public var context: UInt64
+    /// The entry that must be applied before the read is served.
     public var index: LogIndex
+    /// Creates a confirmed read.
     public init(context: UInt64, index: LogIndex) {
         self.context = context
         self.index = index

@@ -4,8 +4,11 @@
 
 /// The first index of a run of entries with the same term.
 public struct TermStart: Hashable, Sendable {
+    /// The index of the run's first entry.
     public var index: LogIndex
+    /// The term of the run's entries.
     public var term: Term
+    /// Creates the start of a run.
     public init(index: LogIndex, term: Term) {
         self.index = index
         self.term = term
@@ -14,8 +17,11 @@ public struct TermStart: Hashable, Sendable {
 
 /// The last entry that a snapshot (or a dropped prefix) covers; (0, 0) when nothing precedes the log.
 public struct SnapshotPoint: Hashable, Sendable {
+    /// The index of the last covered entry.
     public var index: LogIndex
+    /// The term of the last covered entry.
     public var term: Term
+    /// Creates a point. The defaults mean that nothing precedes the log.
     public init(index: LogIndex = 0, term: Term = 0) {
         self.index = index
         self.term = term

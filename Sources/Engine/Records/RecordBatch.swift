@@ -4,9 +4,12 @@ import CEngine
 
 /// A record's header: a name and an optional value.
 public struct RecordHeader: Hashable, Sendable {
+    /// The header's name, encoded as UTF-8.
     public var key: String
+    /// The header's value; nil is distinct from empty.
     public var value: [UInt8]?
 
+    /// Creates a header from a name and an optional value.
     public init(key: String, value: [UInt8]?) {
         self.key = key
         self.value = value
@@ -25,24 +28,30 @@ public struct RecordBatch: Sendable {
     private var maxTimestamp: Int64 = .min
     private let producer: Producer
 
+    /// The number of records appended so far.
     public private(set) var count = 0
 
-    /// Who wrote a batch, for idempotence; -1 throughout when nobody said.
+    /// The producer identity and sequence used to detect duplicates. All fields are -1 without idempotence.
     public struct Producer: Hashable, Sendable {
+        /// The producer's ID, or -1.
         public var id: Int64
+        /// The producer's epoch, or -1.
         public var epoch: Int16
+        /// The sequence number of the batch's first record, or -1.
         public var baseSequence: Int32
 
+        /// Creates a producer identity. The defaults describe a producer without idempotence.
         public init(id: Int64 = -1, epoch: Int16 = -1, baseSequence: Int32 = -1) {
             self.id = id
             self.epoch = epoch
             self.baseSequence = baseSequence
         }
 
-        /// Whether it numbers its records, so that a batch that is sent again can be told.
+        /// Whether all fields are set, so that the broker can recognize a retried batch.
         public var isIdempotent: Bool { id >= 0 && epoch >= 0 && baseSequence >= 0 }
     }
 
+    /// Creates an empty batch with capacity for at least `reservingBytes` encoded bytes.
     public init(producer: Producer = Producer(), reservingBytes: Int = 0) {
         self.producer = producer
         bytes = []
@@ -50,12 +59,12 @@ public struct RecordBatch: Sendable {
         bytes.append(contentsOf: repeatElement(0, count: BatchField.headerBytes))
     }
 
+    /// Whether the batch has no records.
     public var isEmpty: Bool { count == 0 }
     /// Encoded size so far.
     public var byteCount: Int { bytes.count }
 
-    /// Adds a record.
-    /// - Parameter timestamp: milliseconds since 1970.
+    /// Adds a record. `timestamp` is in milliseconds since 1970.
     public mutating func append(
         key: [UInt8]?, value: [UInt8]?, headers: [RecordHeader] = [], timestamp: Int64
     ) {
@@ -94,8 +103,9 @@ public struct RecordBatch: Sendable {
         return result
     }
 
-    /// The finished batch as a producer numbers it, its records compressed where that makes it smaller. The builder can
-    /// go on afterwards, so that the same records can be numbered anew.
+    /// Encodes the batch with the given producer fields, compressing the records if that makes them smaller.
+    ///
+    /// The builder stays usable, so the same records can be encoded again with another sequence.
     /// - Complexity: O(bytes), one pass of CRC-32C and one of the codec.
     public func encoded(producer: Producer, codec: RecordCodec) -> [UInt8] {
         precondition(count > 0, "a record batch needs at least one record")
@@ -144,9 +154,10 @@ public struct RecordBatch: Sendable {
 }
 
 extension RecordBatch {
-    /// Encodes values of one size, back to back in `values`, as records without keys and headers: the fast path of load
-    /// generators. Equal to appending them one by one.
-    /// - Parameter timestamp: of every record, milliseconds since 1970.
+    /// Encodes equally sized values as records without keys or headers: the fast path for load generators.
+    ///
+    /// `values` holds them back to back. All get `timestamp`, in milliseconds since 1970. The result is the same as
+    /// appending them one by one.
     /// - Complexity: O(bytes), one allocation.
     public static func encoded(
         values: UnsafeRawBufferPointer, valueBytes: Int, timestamp: Int64, producer: Producer = Producer()

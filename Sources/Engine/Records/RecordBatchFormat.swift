@@ -18,7 +18,7 @@ enum BatchField {
     static let baseSequence = 53
     static let recordCount = 57
     static let headerBytes = 61
-    /// Bytes in front of what `batchLength` counts.
+    /// The leading bytes that `batchLength` does not count.
     static let lengthOverhead = 12
 }
 

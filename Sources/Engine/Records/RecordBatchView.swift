@@ -4,42 +4,55 @@ import CEngine
 
 /// One record, its fields still in the batch's memory.
 public struct Record: Sendable {
+    /// The record's offset in its partition.
     public var offset: UInt64
-    /// Milliseconds since 1970.
+    /// The record's time in milliseconds since 1970.
     public var timestamp: Int64
+    /// The key; nil is distinct from empty.
     public var key: ArraySlice<UInt8>?
+    /// The value; nil is distinct from empty.
     public var value: ArraySlice<UInt8>?
+    /// The headers, in their encoded order.
     public var headers: [RecordHeader]
 }
 
-/// A record batch whose framing and checksum hold.
+/// A record batch whose framing and checksum have been verified.
 public struct RecordBatchView: Sendable {
     /// The whole batch.
     public let bytes: ArraySlice<UInt8>
 
+    /// The offset of the first record, which the leader assigns.
     public let baseOffset: Int64
+    /// The partition leader epoch, which the leader assigns.
     public let leaderEpoch: Int32
+    /// Kafka's attribute bits, including codec, timestamp type, and the transactional and control flags.
     public let attributes: Int16
+    /// The base of the records' timestamp deltas, in milliseconds since 1970.
     public let baseTimestamp: Int64
+    /// The newest timestamp according to the header, in milliseconds since 1970.
     public let maxTimestamp: Int64
+    /// The producer's ID, epoch and base sequence.
     public let producer: RecordBatch.Producer
-    /// Records, at least 1.
+    /// The number of records, at least 1.
     public let count: Int
 
     /// Encoded size of the fixed header.
     public static let headerBytes = BatchField.headerBytes
 
-    /// 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd; others are not known. See ``RecordCodec``.
+    /// The codec's number: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. See ``RecordCodec``.
     public var compression: Int { Int(attributes & 0x7) }
 
-    /// Whether the records of a batch that was not checked yet are said to be compressed.
+    /// Returns whether the attributes of an unvalidated batch declare compression.
     public static func isCompressed(_ batch: [UInt8]) -> Bool {
         batch.count > BatchField.attributes + 1 && batch[BatchField.attributes + 1] & 0x7 != 0
     }
+    /// Whether the records are compressed.
     public var isCompressed: Bool { compression != 0 }
-    /// The broker's time of append is every record's timestamp.
+    /// Whether every record's timestamp is the broker's append time (Kafka's LogAppendTime).
     public var usesAppendTime: Bool { attributes & 0x8 != 0 }
+    /// Whether the batch belongs to a Kafka transaction.
     public var isTransactional: Bool { attributes & 0x10 != 0 }
+    /// Whether this is a Kafka control batch, such as a transaction marker.
     public var isControl: Bool { attributes & 0x20 != 0 }
     /// Offset of the record after this batch.
     public var endOffset: UInt64 { UInt64(bitPattern: baseOffset) &+ UInt64(count) }
@@ -68,8 +81,8 @@ public struct RecordBatchView: Sendable {
         return run.batches
     }
 
-    /// Splits a run of batches and checks each, up to the first one that does not hold.
-    /// - Returns: the batches in front of it, and what is wrong with it; nil when all hold.
+    /// Splits and validates a run of batches, stopping at the first invalid one.
+    /// - Returns: the valid batches before it, and its error; the error is nil if all are valid.
     public static func split(_ bytes: [UInt8]) -> (batches: [RecordBatchView], error: RecordsError?) {
         var result: [RecordBatchView] = []
         var rest = bytes[...]
@@ -108,7 +121,7 @@ public struct RecordBatchView: Sendable {
         count = header.count
     }
 
-    /// Checks the batch in front of `bytes`.
+    /// Validates the batch at the start of `bytes`.
     private static func header(of bytes: ArraySlice<UInt8>) throws(RecordsError) -> Header {
         try bytes.read { (raw) throws(RecordsError) in try check(raw) }
     }
@@ -162,7 +175,7 @@ public struct RecordBatchView: Sendable {
         }
     }
 
-    /// Who wrote a batch that was checked; nobody in particular when the bytes are too few.
+    /// Reads the producer fields of a validated batch. All are -1 if `head` is too short.
     /// - Parameter head: at least the batch's first ``headerBytes``.
     public static func producer(ofHead head: UnsafeRawBufferPointer) -> RecordBatch.Producer {
         guard head.count >= BatchField.headerBytes else { return RecordBatch.Producer() }
@@ -177,7 +190,7 @@ public struct RecordBatchView: Sendable {
         head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.maxTimestamp) : -1
     }
 
-    /// Records in a batch that was checked.
+    /// Returns the number of records in a validated batch.
     public static func recordCount(of bytes: [UInt8]) -> UInt32 {
         precondition(bytes.count >= BatchField.headerBytes, "only a checked batch may be asked")
         return bytes.withUnsafeBytes { $0.bigEndian(BatchField.recordCount, as: UInt32.self) }

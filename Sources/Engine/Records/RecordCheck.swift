@@ -1,8 +1,8 @@
-// Checks the records of a batch without keeping any: lengths, numbers, offset deltas and headers, in one pass over the
-// bytes, which may come in pieces as they are decompressed. It must never accept what `RecordReader` can't read, and
-// costs a few nanoseconds a record, because every batch that a producer sends goes through it.
+// Validates the lengths, varints, offset deltas and headers of a batch's records in one pass, without keeping them.
+// Decompressed bytes arrive in chunks. It must never accept records that `RecordReader` can't read. Every produced
+// batch passes through it, so it may cost only a few nanoseconds per record.
 
-/// Walks the fields of records over one piece after another.
+/// Walks the fields of records across chunk boundaries.
 struct RecordCheck {
     private var window: UnsafeRawBufferPointer
     private var position = 0
@@ -10,7 +10,7 @@ struct RecordCheck {
     private var before = 0
     private let pieces: RecordPieces?
 
-    /// Records that lie in memory as they are.
+    /// Checks uncompressed records in place.
     init(_ records: UnsafeRawBufferPointer) {
         window = records
         pieces = nil
@@ -28,9 +28,8 @@ struct RecordCheck {
         guard try isAtEnd() else { throw Self.wrong("bytes follow the last of its \(count) records") }
     }
 
-    /// Takes a record whose numbers are short, which has no headers and lies in the window: nearly every one there is.
-    /// - Returns: false, with nothing taken, when it is not such a record; ``record(_:_:)`` says what is wrong, if
-    ///   anything.
+    /// The fast path, for a record with short varints and no headers that lies entirely in the window.
+    /// - Returns: false, without advancing, for any other record. `record(_:_:)` then validates it.
     private mutating func plainRecord(_ index: Int, _ baseTimestamp: Int64) -> Bool {
         var place = position
         guard let length = Self.short(window, &place), length >= RecordLimits.recordBytesMin - 1,
@@ -149,7 +148,7 @@ struct RecordCheck {
         }
     }
 
-    /// True when no byte is left; takes the next piece when the window is used up.
+    /// True when no byte is left. Loads the next chunk when the window is used up.
     private mutating func isAtEnd() throws(RecordsError) -> Bool {
         guard position == window.count else { return false }
         guard let pieces, let next = try pieces.next() else { return true }
@@ -166,7 +165,7 @@ struct RecordCheck {
 
 extension RecordBatchView {
     /// Checks that the records fill the batch exactly and are what the header says, without keeping any. Compressed
-    /// records are decompressed for it, piece by piece.
+    /// records are decompressed chunk by chunk.
     /// - Complexity: O(bytes), no allocation unless the batch is compressed.
     public func checkRecords() throws(RecordsError) {
         guard let codec = RecordCodec(rawValue: compression) else { throw unknownCodec }
@@ -183,10 +182,9 @@ extension RecordBatchView {
         }
     }
 
-    /// Checks a batch that a producer sends, before it is stored: whole, undamaged, records that can be read, and
-    /// nothing in its attributes that is the broker's to say.
-    /// - Throws: ``RecordsError/Code/malformed`` or ``RecordsError/Code/checksum`` when bytes were lost or changed on
-    ///   their way; every other code when they say what they must not.
+    /// Validates a produced batch before it is stored: framing, checksum, attributes and records.
+    /// - Throws: ``RecordsError/Code/malformed`` or ``RecordsError/Code/checksum`` if bytes were lost or changed in
+    ///   transit; another code if the content is invalid or not allowed.
     /// - Complexity: O(bytes), one pass of CRC-32C and one over the records.
     public static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
         let view = try RecordBatchView(validating: bytes)
@@ -195,7 +193,7 @@ extension RecordBatchView {
         return view
     }
 
-    /// What producers may not set: the broker would seem to keep a promise that it does not make.
+    /// Rejects broker-only and unsupported attributes. Accepting them would imply guarantees that the broker lacks.
     private func checkAttributes() throws(RecordsError) {
         func refuse(_ what: String) -> RecordsError {
             RecordsError(.notAllowed, "\(what); send the batch without")

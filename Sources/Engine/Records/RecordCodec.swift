@@ -1,23 +1,27 @@
-// Decompresses a batch's records piece by piece, so that checking a batch takes a fixed amount of memory however far
-// its bytes expand: a piece is 64 KiB, a window at most 8 MiB (zstd), and the sum of all pieces has a limit. It must
-// never trust a length that the compressed bytes claim.
+// Decompresses a batch's records in 64 KiB chunks, so that validation needs bounded memory. A zstd window is at most 8
+// MiB. Snappy decodes one whole block at a time, up to the limit for the total size. A length that the compressed bytes
+// declare must never be trusted.
 import CLz4
 import CZlib
 import CZstd
 
 /// How the records of a batch are compressed: the low three bits of its attributes.
 public enum RecordCodec: Int, Sendable, CaseIterable {
+    /// No compression.
     case none = 0
+    /// gzip (RFC 1952).
     case gzip = 1
+    /// Snappy, as one raw block or in the framing of Kafka's Java client.
     case snappy = 2
     /// LZ4 frames.
     case lz4 = 3
+    /// Zstandard frames.
     case zstd = 4
 }
 
 /// Bounds of the record codec.
 public enum RecordLimits {
-    /// Bytes of one batch's records after decompression.
+    /// The maximum size of one batch's records after decompression: 32 MiB.
     public static let decompressedBytesMax = 32 * 1024 * 1024
     /// The base-2 logarithm of the largest zstd window that is taken: 8 MiB, which is what level 19 uses.
     public static let zstdWindowLogMax = 23
@@ -40,8 +44,7 @@ private struct Step {
     var isDone: Bool
 }
 
-/// The decompressed records of a batch, one piece after another. The compressed bytes must stay where they are for as
-/// long as it is used.
+/// Yields the decompressed records of a batch in chunks. The compressed bytes must stay valid while it is used.
 final class RecordPieces {
     private var input: UnsafeRawBufferPointer
     private let decompressor: any Decompressor
@@ -65,7 +68,7 @@ final class RecordPieces {
         piece.deallocate()
     }
 
-    /// The next piece, never empty, valid until the one after it is asked for; nil at the end.
+    /// The next chunk, which is never empty and is valid until the next call; nil at the end.
     func next() throws(RecordsError) -> UnsafeRawBufferPointer? {
         while !isDone {
             let step = try decompressor.step(input, into: piece)
@@ -196,7 +199,7 @@ private final class Snappy: Decompressor {
     private static let frameHeaderBytes = 16
     private var isFramed: Bool?
     private var block: [UInt8] = []
-    /// What of the block was handed out.
+    /// The number of the block's bytes already returned.
     private var position = 0
 
     func step(

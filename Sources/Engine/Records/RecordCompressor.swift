@@ -1,21 +1,21 @@
-// Compresses the records of a batch in one piece, into formats that every Kafka client reads: gzip, raw snappy, one LZ4
+// Compresses the records of a batch in one call, into formats that every Kafka client reads: gzip, raw snappy, one LZ4
 // frame of independent blocks, one zstd frame. Decompression is in RecordCodec.swift.
 import CLz4
 import CZlib
 import CZstd
 
 extension RecordCodec {
-    /// Compresses bytes that are no records, for receivers that take the same formats.
+    /// Compresses arbitrary bytes in this codec's format.
     /// - Returns: nil when the result would not be smaller, or there is no memory for it.
     public func compressed(_ bytes: [UInt8]) -> [UInt8]? {
         bytes.withUnsafeBytes { compressed($0, behind: 0) }
     }
 
     /// Compresses records.
-    /// - Parameter headerBytes: of zeros to leave in front of the result.
+    /// - Parameter headerBytes: the number of zero bytes to put before the result.
     /// - Returns: nil when the result would not be smaller, or there is no memory for it.
     func compressed(_ records: UnsafeRawBufferPointer, behind headerBytes: Int) -> [UInt8]? {
-        // What does not fit in as many bytes as the records have is not wanted.
+        // Only a result smaller than the input is useful.
         let room = records.count - 1
         guard self != .none, room > 0 else { return nil }
         let result = [UInt8](unsafeUninitializedCapacity: headerBytes + room) { buffer, initialized in
@@ -56,7 +56,7 @@ extension RecordCodec {
 
     private static func lz4(_ input: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Int {
         var preferences = LZ4F_preferences_t()
-        // Kafka's Java client reads no other.
+        // Kafka's Java client reads only independent blocks.
         preferences.frameInfo.blockMode = LZ4F_blockIndependent
         preferences.frameInfo.blockSizeID = LZ4F_max64KB
         // The call wants room for the worst case.
@@ -77,7 +77,7 @@ extension RecordCodec {
     }
 }
 
-/// Writes one raw snappy block: greedy matches of at least four bytes, found by a hash of the last place of each.
+/// Writes one raw snappy block. Matches greedily, with a hash table of the last position of each four-byte sequence.
 private enum SnappyWriter {
     private static let hashBits: UInt32 = 14
     /// Farther copies would take five bytes.
@@ -152,7 +152,7 @@ private enum SnappyWriter {
             count += run.count
         }
 
-        /// A copy of 1 to 64 bytes with a distance of two bytes, as often as it takes.
+        /// Emits a match as copies of 1 to 64 bytes, each with a two-byte distance.
         mutating func copy(_ length: Int, distance: Int) {
             var rest = length
             while rest > 0 {

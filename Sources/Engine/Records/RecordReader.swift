@@ -38,10 +38,10 @@ public struct RecordReader: Sendable {
         }
     }
 
-    /// Records that are certainly not more than this.
+    /// An upper bound on the number of records.
     var countMax: Int { min(batch.count, content.count / RecordLimits.recordBytesMin) }
 
-    /// The next record; nil behind the last one.
+    /// Returns the next record, or nil after the last one.
     public mutating func next() throws(RecordsError) -> Record? {
         let (index, start) = (index, position)
         guard index < batch.count else {
@@ -110,7 +110,7 @@ extension RecordBatchView {
     public func records() throws(RecordsError) -> [Record] {
         var reader = try reader()
         var result: [Record] = []
-        // A false count can't ask for more memory than the records themselves.
+        // The content's size bounds `countMax`, so a forged count can't force a huge allocation.
         result.reserveCapacity(reader.countMax)
         while let record = try reader.next() { result.append(record) }
         return result

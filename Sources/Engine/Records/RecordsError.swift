@@ -2,6 +2,7 @@
 
 /// Bytes that are not a record batch, or not one that can be read here.
 public struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
+    /// The reason why a batch was rejected.
     public enum Code: Sendable, Hashable {
         /// Too short, or cut off: bytes were lost on their way.
         case malformed
@@ -11,7 +12,7 @@ public struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
         case unsupportedVersion
         /// The bytes are as they were sent, and the records are not what the header says.
         case invalidRecord
-        /// The attributes say what a producer may not say.
+        /// The batch has attributes or producer fields that a producer may not set.
         case notAllowed
         /// The records are compressed and can't be decompressed: an unknown codec, damage, or more bytes than are
         /// allowed.
@@ -21,13 +22,17 @@ public struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
         public var isDamage: Bool { self == .malformed || self == .checksum }
     }
 
+    /// The kind of failure.
     public var code: Code
+    /// An explanation of the failure and its remedy.
     public var message: String
 
+    /// Creates an error from a code and a message.
     public init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
     }
 
+    /// The error's message.
     public var description: String { message }
 }

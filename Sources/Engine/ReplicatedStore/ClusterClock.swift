@@ -1,13 +1,16 @@
-// The time by which replicated state expires. It is part of the log, so that every replica comes to the same end
-// (DESIGN, decision 14); a machine never looks at a clock when it applies.
+// Replicated state expires by this clock. Its time is stored in the log, so that all replicas reach the same result
+// (DESIGN, decision 14). A state machine never reads a local clock while it applies.
 
-/// Milliseconds that only run while there is a leader. Each leader goes on from the newest time in the log, with the
-/// pace of its own clock; nobody compares two nodes' clocks.
+/// A millisecond clock that advances only while there is a leader.
+///
+/// Each leader continues from the newest time in the log at the rate of its own clock. The clocks of different nodes
+/// are never compared.
 public struct ClusterClock: Sendable {
     private var newest: UInt64
     private var anchor: (term: UInt64, time: UInt64, nanoseconds: UInt64)?
     private let clock: @Sendable () -> UInt64
 
+    /// Creates a clock that continues from the applied state's time.
     /// - Parameters:
     ///   - start: the newest time that the applied state knows, in milliseconds.
     ///   - clock: nanoseconds of a clock that only goes forward.
@@ -16,7 +19,7 @@ public struct ClusterClock: Sendable {
         self.clock = clock
     }
 
-    /// The log has an entry of this time, in milliseconds.
+    /// Records the time of a log entry, in milliseconds. The clock never returns an earlier time afterwards.
     public mutating func saw(_ time: UInt64) {
         newest = max(newest, time)
     }
@@ -29,7 +32,7 @@ public struct ClusterClock: Sendable {
             return newest
         }
         let passed = (nanoseconds - min(nanoseconds, anchor.nanoseconds)) / 1_000_000
-        // A time comes out of the log, where a peer may have written any.
+        // The anchor comes from the log, where a peer may have written any value, so the sum can overflow.
         let (time, overflow) = anchor.time.addingReportingOverflow(passed)
         return max(newest, overflow ? .max : time)
     }

@@ -4,7 +4,7 @@ import FileIO
 public import Storage
 
 extension StorageError {
-    /// Whose trouble it is: a damaged file of the store is the group's, a disk that keeps nothing is the node's.
+    /// The extent of the failure: a damaged or unreadable file stops the group; a failed write stops the node.
     public var scope: FailureScope {
         switch self {
         case .io(let error):

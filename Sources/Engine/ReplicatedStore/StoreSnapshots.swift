@@ -1,31 +1,36 @@
-// The files of a state machine's store as snapshots: a checkpoint by hard links on the way out, and on the way in the
-// switch of the store's folder, made so that a crash at any step leaves either the old or the new. Blocks; runs on
-// threads that may.
+// An outgoing snapshot is a checkpoint made of hard links. An incoming snapshot replaces the store's folder; a crash at
+// any step leaves either the old or the new store. These calls block, so use threads that may block.
 public import Cluster
 public import FileIO
 public import Raft
 public import SegmentedLog
 public import Storage
 
-/// Folders below `directory`: `<engine>` the store, `<engine>.incoming` received files, `checkpoint-<n>` files on their
-/// way out.
+/// Creates and installs Raft snapshots of a state machine's key-value store.
 ///
-/// The switch: the manifest is written to `<engine>.install`, which decides it; then the old folder goes, the received
-/// one takes its name, the members are noted, the log begins anew, and the manifest goes. Whoever finds it when a node
-/// starts finishes the rest.
+/// `directory` holds the store in `<engine>`, received files in `<engine>.incoming`, and outgoing files in
+/// `checkpoint-<n>`.
+///
+/// An installation commits by writing the manifest to `<engine>.install`. It then removes the old folder, renames the
+/// received one, stores the membership, resets the log and removes the manifest. If a node finds the manifest at
+/// startup, recovery completes the remaining steps.
 public final class StoreSnapshots: SnapshotStore {
+    /// The file system that holds the store and its snapshots.
     public let fileSystem: any FileSystem
     private let directory: String
     private let kind: StorageEngineKind
     private let options: StoreOptions
     private let store: SwitchableStore
+    /// The file in which an installation stores the snapshot's membership.
     public let membershipFile: MembershipFile
+    /// The maximum bytes of log retained for lagging followers.
     public let logRetainedBytesMax: UInt64
     private let checkContent: @Sendable (any KeyValueStore) throws(StorageError) -> Void
 
-    /// - Parameters:
-    ///   - logRetainedBytesMax: bytes of log that stay at most for members that lag.
-    ///   - check: reads of a received store what the state machine needs of it; throws when it can't.
+    /// Creates the snapshot support for a store whose folder is in `directory`.
+    ///
+    /// `logRetainedBytesMax` limits the log kept for lagging followers. `check` must throw if the state machine can't
+    /// read its state from a received store.
     public init(
         store: SwitchableStore, membershipFile: MembershipFile, directory: String, kind: StorageEngineKind,
         options: StoreOptions, fileSystem: any FileSystem, logRetainedBytesMax: UInt64 = .max,
@@ -41,8 +46,11 @@ public final class StoreSnapshots: SnapshotStore {
         self.fileSystem = fileSystem
     }
 
+    /// The snapshot format, which is the storage engine's name.
     public var format: String { kind.rawValue }
+    /// The folder that receives the files of an incoming snapshot.
     public var incomingFolder: String { Self.incoming(directory, kind) }
+    /// The newest log entry that the store's files cover.
     public var flushed: SnapshotPoint {
         let flushed = store.flushed
         return SnapshotPoint(index: flushed.index, term: flushed.term)
@@ -58,6 +66,7 @@ public final class StoreSnapshots: SnapshotStore {
 
     private static let checkpointPrefix = "checkpoint-"
 
+    /// Makes all applied entries durable in the store's files.
     public func flush() throws(SnapshotFailure) {
         do throws(StorageError) {
             try store.flush()
@@ -66,6 +75,7 @@ public final class StoreSnapshots: SnapshotStore {
         }
     }
 
+    /// Exports the store to the folder `checkpoint-<number>` and lists its files with sizes and checksums.
     public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         let folder = "\(directory)/\(Self.checkpointPrefix)\(number)"
         do {
@@ -88,12 +98,13 @@ public final class StoreSnapshots: SnapshotStore {
         }
     }
 
+    /// Postpones compaction while a snapshot is being sent, and resumes it afterwards.
     public func sending(_ isUnderWay: Bool) { store.putOffCompaction(isUnderWay) }
 
-    /// Opens the files in a folder of links, with little memory, and reads all of them.
+    /// Validates the received files by opening them as a store, with little memory, and reading all entries.
     /// - Complexity: O(bytes) of the received files.
     public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
-        // A start after a crash removes it as any other checkpoint.
+        // After a crash, recovery removes this folder like any other checkpoint.
         let scratch = "\(directory)/\(Self.checkpointPrefix)received"
         do throws(StorageError) {
             try ReceivedStore.check(
@@ -110,12 +121,13 @@ public final class StoreSnapshots: SnapshotStore {
                 try checkContent(store)
             }
         } catch {
-            // What this node's own disk refused to do says nothing about the files.
+            // A local I/O error does not prove that the files are bad, so they are kept.
             if case .io = error {} else { try? fileSystem.removeTree(incomingFolder) }
             throw SnapshotFailure("the received files are refused: \(error)")
         }
     }
 
+    /// Replaces the store with the received files and resets `log` to continue after the snapshot.
     public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         do {
             try fileSystem.replaceFile(Self.marker(directory, kind), with: manifest.fileBytes)
@@ -158,7 +170,7 @@ public final class StoreSnapshots: SnapshotStore {
     ) throws {
         let point = manifest.point
         try membershipFile.store(index: point.index, membership: manifest.membership)
-        // Done before a crash, perhaps: nothing was appended since, for the manifest goes first.
+        // The reset may have finished before a crash. No entry is appended until the manifest is removed.
         if log.firstIndex != point.index + 1 || log.term(at: point.index) != point.term {
             try log.reset(to: point.index, term: point.term, nextOffset: manifest.nextOffset)
         }
@@ -168,8 +180,8 @@ public final class StoreSnapshots: SnapshotStore {
 
     // MARK: when a node starts
 
-    /// Finishes an interrupted switch of folders and removes old checkpoints; comes before the store is opened. Returns
-    /// the snapshot for ``finishRecovery(_:log:membershipFile:directory:kind:fileSystem:)``, nil when there was none.
+    /// Completes an interrupted folder replacement and removes old checkpoints. Call it before opening the store.
+    /// - Returns: the manifest to pass to `finishRecovery`, or nil if no installation was interrupted.
     public static func recover(
         directory: String, kind: StorageEngineKind, fileSystem: any FileSystem
     ) throws(SnapshotFailure) -> SnapshotManifest? {
@@ -193,7 +205,9 @@ public final class StoreSnapshots: SnapshotStore {
         }
     }
 
-    /// Lets the log begin behind the snapshot. What the opening of `log` found is history then: open it again.
+    /// Completes an interrupted installation: stores the membership and resets `log` to continue after the snapshot.
+    ///
+    /// Reopen the log afterwards, because the results of its earlier recovery are stale.
     public static func finishRecovery(
         _ manifest: SnapshotManifest, log: SegmentedLog, membershipFile: MembershipFile, directory: String,
         kind: StorageEngineKind, fileSystem: any FileSystem

@@ -1,22 +1,20 @@
-// Where the files of a damaged replica go while it is rebuilt: a folder beside the old place, under a name that no
-// topic can have. They are kept for whoever wants to find out what happened, a few times; then they are removed, for a
-// disk that damages its files again and again must not be filled with them.
+// While a damaged replica is rebuilt, its old folder is renamed to a name that no topic can have, and kept for
+// diagnosis. Only a few copies are kept, so that repeated damage can't fill the disk.
 import CEngine
 public import FileIO
 
-/// Folders that were set aside.
+/// Sets the folders of damaged replicas aside.
 public enum DamagedFolder {
-    /// Copies of one folder that are kept.
+    /// The most copies of one folder that are kept.
     public static let copiesMax = 3
     private static let infix = "~damaged-"
-    /// Of a file's or a folder's name, on every Linux file system. A partition's folder may need 253 of them.
+    /// The longest file name on Linux. The name of a partition's folder may need 253 bytes.
     private static let nameBytesMax = 255
 
-    /// Whether a folder's name is that of a set-aside one.
+    /// Returns whether `name` belongs to a folder that was set aside.
     public static func isName(_ name: String) -> Bool { name.contains(infix) }
 
-    /// The path of a copy: the folder's own name and the copy's number behind it. Where that would be too long for a
-    /// name, a checksum stands in the place of the name's end.
+    /// The folder's path followed by the copy's number. If the name gets too long, a checksum replaces its end.
     private static func path(ofCopy number: Int, of folder: String) -> String {
         let suffix = "\(infix)\(number)"
         var name = Array(folder.utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.reversed())
@@ -27,8 +25,8 @@ public enum DamagedFolder {
         return String(decoding: Array(parent) + name, as: UTF8.self) + checksum + suffix
     }
 
-    /// Gives a folder another name, so that its place is free; durable on return.
-    /// - Returns: the new path; nil when there was no folder, or when it was removed because there are copies enough.
+    /// Renames a folder to free its path. The change is durable on return.
+    /// - Returns: the new path; nil if the folder is missing, or was removed because the most copies exist already.
     public static func setAside(_ folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> String? {
         try onDisk { () throws(FileIOError) in
             guard try fileSystem.exists(folder) else { return nil }
@@ -45,8 +43,7 @@ public enum DamagedFolder {
         }
     }
 
-    /// As ``setAside(_:fileSystem:)`` for an operator's order, by which nothing may be thrown away: fails when there
-    /// are copies enough. The folder must be there.
+    /// Sets an existing folder aside for an operator, and never removes it: fails if the most copies exist already.
     /// - Returns: the new path.
     public static func keep(_ folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> String {
         let isFree = try onDisk { () throws(FileIOError) in

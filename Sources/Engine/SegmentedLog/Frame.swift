@@ -1,21 +1,22 @@
-// The frame: unit of append, of replication, of checksum and of Raft index. 48 bytes of header, little-endian, then the
-// payload; frames stand back to back. Field by field in Docs/Formats/segmented-log.md. Nothing here knows about files.
+// A frame is the unit of appends, replication, checksums and Raft indexes: a little-endian header of 48 bytes, then the
+// payload. Frames are stored back to back. Docs/Formats/segmented-log.md lists the fields. This file does no I/O.
 import CEngine
 
-/// What a frame holds.
+/// The kind of a frame's payload.
 public enum FrameKind: UInt8, Hashable, Sendable, CaseIterable {
-    /// A batch of records; the only kind, with `gap`, that takes offsets.
+    /// A batch of records. Only this kind and `gap` take offsets.
     case records = 1
     /// A new leader's empty entry.
     case noop = 2
+    /// A change of the Raft group's membership.
     case membership = 3
-    /// Everything before a record offset may go.
+    /// Allows the records before an offset to be deleted.
     case prefixTrim = 4
     /// A command of a key-value state machine.
     case command = 5
     /// Stands for records that compaction removed.
     case gap = 6
-    /// Local to one replica and no entry: promises that everything up to `index` was durable before it was written.
+    /// Proves that all entries up to `index` were durable before it was written. It is local and not an entry.
     case syncMarker = 7
 
     /// True when frames of this kind take `recordCount` offsets.
@@ -24,16 +25,20 @@ public enum FrameKind: UInt8, Hashable, Sendable, CaseIterable {
 
 /// A frame without its payload.
 public struct FrameHeader: Hashable, Sendable {
+    /// The kind of the payload.
     public var kind: FrameKind
     /// Bytes that follow the header.
     public var payloadCount: UInt32
-    /// Offsets that the frame takes; 0 unless it holds records or stands for removed ones.
+    /// The number of offsets that the frame takes. A sync marker stores its own file position here instead.
     public var recordCount: UInt32
+    /// The entry's Raft index; in a sync marker, the last durable index.
     public var index: UInt64
+    /// The entry's Raft term.
     public var term: UInt64
-    /// Offset of its first record; the next offset to be given out when it has none.
+    /// The offset of the first record, or the next free offset if the frame has no records.
     public var baseOffset: UInt64
 
+    /// Creates a header from its fields, without checking them.
     public init(
         kind: FrameKind, payloadCount: UInt32, recordCount: UInt32, index: UInt64, term: UInt64, baseOffset: UInt64
     ) {
@@ -48,7 +53,7 @@ public struct FrameHeader: Hashable, Sendable {
     /// Encoded size of a header.
     public static let byteCount = 48
 
-    /// Indexes and offsets above are not reached by counting: they are damage.
+    /// No log reaches this index or offset, so such a value means corruption.
     private static let countMax: UInt64 = 1 << 62
 
     /// Encoded size of the whole frame.
@@ -61,13 +66,13 @@ public struct FrameHeader: Hashable, Sendable {
 /// "SLG1" when read as bytes.
 let frameMagic: UInt32 = 0x3147_4C53
 
-/// What 48 bytes turn out to be.
+/// The result of decoding 48 bytes as a header.
 enum DecodedHeader {
     case frame(FrameHeader, payloadChecksum: UInt32)
     /// All four magic bytes are zero: nothing was written here.
     case blank
     case invalid(String)
-    /// The checksum holds, but a field has a value that this version does not know.
+    /// The checksum matches, but a field has a value that this version does not know.
     case unknown(String)
 }
 
@@ -126,13 +131,13 @@ extension FrameHeader {
     }
 }
 
-/// Where a run of frames ends, which is all that is needed to judge whether the next frame continues it.
+/// The end of a sequence of frames: enough to check that the next frame continues the sequence.
 struct LogEnd: Hashable, Sendable {
     var lastIndex: UInt64 = 0
     var lastTerm: UInt64 = 0
     var nextOffset: UInt64 = 0
 
-    /// The end that a segment's first frame, a marker, states.
+    /// Reads the end from the sync marker that begins a segment.
     init(stated marker: FrameHeader) {
         lastIndex = marker.index
         lastTerm = marker.term
@@ -145,8 +150,8 @@ struct LogEnd: Hashable, Sendable {
         self.nextOffset = nextOffset
     }
 
-    /// Moves over an entry's frame.
-    /// - Returns: nil, or the invariant that the frame would break (I1 index, I2 term, I3 offset); then nothing moved.
+    /// Advances past an entry's frame.
+    /// - Returns: nil on success. Otherwise the broken invariant (I1 index, I2 term, I3 offset), and nothing changes.
     mutating func advance(over header: FrameHeader) -> String? {
         guard header.kind != .syncMarker else { return "a marker is not an entry" }
         guard header.index == lastIndex &+ 1 else { return "index \(header.index) follows index \(lastIndex)" }
@@ -165,9 +170,9 @@ struct LogEnd: Hashable, Sendable {
         return nil
     }
 
-    /// Checks a marker that stands at `position` behind this end; nil when it holds.
+    /// Checks a sync marker that follows this end at `position`. Returns the problem, or nil if there is none.
     func check(marker: FrameHeader, at position: UInt64) -> String? {
-        // A marker names its own position, so that a log inside a payload proves nothing.
+        // A marker stores its own position, so a copy of a marker inside a payload is not mistaken for one.
         guard UInt64(marker.recordCount) == position, marker.payloadCount == 0 else {
             return "a marker is out of place"
         }

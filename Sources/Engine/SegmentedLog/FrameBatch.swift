@@ -8,23 +8,28 @@ import CEngine
 public struct FrameBatch: Sendable {
     /// The encoded frames.
     public private(set) var bytes: [UInt8]
+    /// The decoded header of each frame, in index order.
     public private(set) var headers: [FrameHeader]
     /// Where each frame's header begins in `bytes`.
     public private(set) var positions: [Int]
 
+    /// Creates an empty batch.
     public init() {
         bytes = []
         headers = []
         positions = []
     }
 
+    /// The size of the encoded frames, headers included.
     public var byteCount: Int { bytes.count }
+    /// Whether the batch has no frames.
     public var isEmpty: Bool { headers.isEmpty }
-    /// 0 when empty.
+    /// The index of the first frame; 0 if the batch is empty.
     public var firstIndex: UInt64 { headers.first?.index ?? 0 }
-    /// 0 when empty.
+    /// The index of the last frame; 0 if the batch is empty.
     public var lastIndex: UInt64 { headers.last?.index ?? 0 }
 
+    /// Reserves memory for `count` bytes of encoded frames.
     public mutating func reserveCapacity(bytes count: Int) {
         bytes.reserveCapacity(count)
     }
@@ -36,7 +41,7 @@ public struct FrameBatch: Sendable {
         positions.removeAll(keepingCapacity: true)
     }
 
-    /// Encodes one frame behind the others. It must continue them: that is the caller's duty, and checked.
+    /// Encodes a frame at the end of the batch. Traps if the frame does not continue the batch.
     public mutating func append(
         kind: FrameKind, index: UInt64, term: UInt64, baseOffset: UInt64, recordCount: UInt32,
         payload: UnsafeRawBufferPointer
@@ -56,7 +61,7 @@ public struct FrameBatch: Sendable {
         bytes.append(contentsOf: payload)
     }
 
-    /// Encodes one frame behind the others.
+    /// Encodes a frame whose payload is an array. Traps if the frame does not continue the batch.
     public mutating func append(
         kind: FrameKind, index: UInt64, term: UInt64, baseOffset: UInt64, recordCount: UInt32, payload: [UInt8]
     ) {
@@ -66,7 +71,7 @@ public struct FrameBatch: Sendable {
         }
     }
 
-    /// Joins another batch, which must continue this one.
+    /// Appends another batch, which must continue this one.
     public mutating func append(contentsOf other: FrameBatch) {
         guard let first = other.headers.first else { return }
         if isEmpty {
@@ -80,7 +85,7 @@ public struct FrameBatch: Sendable {
         positions.append(contentsOf: other.positions.lazy.map { $0 + shift })
     }
 
-    /// Takes over an encoded frame whose checksums were verified.
+    /// Appends an encoded frame whose checksums were verified.
     mutating func append(verified header: FrameHeader, frame: UnsafeRawBufferPointer) {
         positions.append(bytes.count)
         headers.append(header)
@@ -96,7 +101,8 @@ public struct FrameBatch: Sendable {
         }
     }
 
-    /// Accepts bytes from outside: whole frames, both checksums, indexes without holes, no markers.
+    /// Creates a batch from untrusted bytes: whole frames with valid checksums, consecutive indexes and no markers.
+    /// - Throws: ``SegmentedLogError/Code/invalidFrames`` with the position of the first bad frame.
     /// - Complexity: O(bytes), one pass of CRC-32C.
     public init(validating bytes: [UInt8]) throws(SegmentedLogError) {
         self.init()
@@ -120,7 +126,7 @@ public struct FrameBatch: Sendable {
         self.bytes = bytes
     }
 
-    /// Takes the frame in front of `rest`; nil when it is good, else what is wrong with it.
+    /// Parses the first frame of `rest`. Returns the problem, or nil if the frame is valid.
     private mutating func accept(_ rest: UnsafeRawBufferPointer, _ position: Int, _ end: inout LogEnd?) -> String? {
         guard rest.count >= FrameHeader.byteCount, let base = rest.baseAddress else { return "a header is cut short" }
         switch FrameHeader.decode(base) {
@@ -133,7 +139,7 @@ public struct FrameBatch: Sendable {
             guard strata_crc32c(0, base + FrameHeader.byteCount, payloadCount) == checksum else {
                 return "a payload's checksum does not hold"
             }
-            // The first frame states where the run begins; what precedes it is judged when it is appended to a log.
+            // The first frame may have any index. The log checks it when the batch is appended.
             var next =
                 end ?? LogEnd(lastIndex: header.index &- 1, lastTerm: header.term, nextOffset: header.baseOffset)
             if let violation = next.advance(over: header) { return violation }

@@ -1,45 +1,46 @@
-// What a member must never forget, on disk: term and vote, written before any message reveals them, and beside them the
-// commit index and how far the log is known to be durable, which tells a log that lost its end from one that never had
-// it. Two slots are written in turn, each in a sector of its own, so that a torn write leaves the older one. It must
-// never invent a term: when a file has content but no slot holds, that is corruption.
+// Stores a member's term and vote before any message reveals them. Also stores the commit index and how far the log is
+// durable, so that recovery can detect a log that lost its end. Two slots in separate sectors are written in turn, so a
+// torn write leaves the older slot intact. A file without a valid slot is corrupt: a term is never guessed.
 import CEngine
 public import FileIO
 import Synchronization
 
-/// What a log is known to hold durably; recorded apart from the log.
+/// A lower bound for the durable part of a log, stored outside the log.
 public struct LogFloor: Sendable, Hashable {
-    /// An entry; 0 when none is known.
+    /// The index of a durable entry; 0 if none is known.
     public var index: UInt64
     /// The term of that entry.
     public var term: UInt64
-    /// There is a segment that begins behind this entry.
+    /// The index of an entry after which a segment begins.
     public var head: UInt64
 
+    /// Creates a floor. The defaults say nothing about the log.
     public init(index: UInt64 = 0, term: UInt64 = 0, head: UInt64 = 0) {
         self.index = index
         self.term = term
         self.head = head
     }
 
-    /// Says nothing about the log.
+    /// A floor that says nothing about the log.
     public static let none = LogFloor()
 }
 
-/// What a ``HardStateFile`` holds.
+/// The content of a ``HardStateFile``.
 public struct HardStateRecord: Sendable, Hashable {
+    /// The member's current Raft term.
     public var term: UInt64
-    /// 0 for none.
+    /// The member that got this member's vote in the term; 0 for none.
     public var vote: UInt64
-    /// Entries up to here were committed; the log itself may end earlier after a crash.
+    /// The commit index. After a crash the log itself may end earlier.
     public var commit: UInt64
-    /// The replica lost a part of its log: it holds what it was sent since, and has no vote until it has caught up.
+    /// Whether the replica lost part of its log. Such a replica does not vote until it has caught up.
     public var isRecovering: Bool
-    /// The log was durable at least up to here.
+    /// The lower bound for the durable part of the log.
     public var floor: LogFloor
-    /// In which power cycle (``/FileIO/FileSystem/powerCycle``) the log was last written without a sync; 0 when a sync
-    /// covers everything.
+    /// The `FileSystem.powerCycle` of the log's last unsynced write; 0 if everything is synced.
     public var unsyncedIn: UInt64 = 0
 
+    /// Creates a record for a log without unsynced writes.
     public init(
         term: UInt64 = 0, vote: UInt64 = 0, commit: UInt64 = 0, isRecovering: Bool = false, floor: LogFloor = .none
     ) {
@@ -54,7 +55,7 @@ public struct HardStateRecord: Sendable, Hashable {
 /// The persistent state of one member of one Raft group. See Docs/Formats/segmented-log.md.
 public final class HardStateFile: Sendable {
     private static let slotBytes = 512
-    /// Not reached by counting: a slot above is damage.
+    /// No file reaches this sequence number, so such a slot is corrupt.
     private static let sequenceMax: UInt64 = 1 << 62
     /// "SLV1" when read as bytes.
     private static let magic: UInt32 = 0x3156_4C53
@@ -67,7 +68,7 @@ public final class HardStateFile: Sendable {
 
     private struct State: Sendable {
         var newest: Slot
-        /// The older slot holds the same.
+        /// Both slots hold the same record.
         var isSettled: Bool
         var failure: SegmentedLogError?
     }
@@ -76,7 +77,7 @@ public final class HardStateFile: Sendable {
     private let state: Mutex<State>
     /// Never 0, which stands for "all is synced".
     private let powerCycle: UInt64
-    /// The power went while the log had writes that no sync covered: entries that it acknowledged may be gone.
+    /// Whether power may have failed while the log had unsynced writes, so that acknowledged entries may be lost.
     public let mayHaveLostWrites: Bool
 
     private init(file: any File, newest: Slot, isSettled: Bool, powerCycle: UInt64) {
@@ -89,11 +90,11 @@ public final class HardStateFile: Sendable {
 
     /// Opens the file, creating it when it is missing; its name is durable on return.
     ///
-    /// Whether a file may be missing is the caller's to know: see ``exists(path:fileSystem:)``. An empty file is
-    /// damage, since a file is complete before it gets its name.
+    /// The caller decides whether the file may be missing; see ``HardStateFile/exists(path:fileSystem:)``. An empty
+    /// file is corrupt, because the file is complete before it gets its name.
     public static func open(path: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> HardStateFile {
         let (file, bytes) = try onDisk { () throws(FileIOError) in
-            // Made complete before it gets its name, so that a file without a good slot is never an interrupted start.
+            // Write, then rename: an interrupted start must not leave a file without a valid slot.
             if try !fileSystem.exists(path) {
                 let unused = encode(Slot(sequence: 0, record: HardStateRecord()))
                 try fileSystem.replaceFile(path, with: unused + unused)
@@ -108,7 +109,7 @@ public final class HardStateFile: Sendable {
             file: file, newest: newest, isSettled: isSettled, powerCycle: fileSystem.powerCycle)
     }
 
-    /// Puts a file that holds a record in the place of whatever is there; for an operator's repair.
+    /// Atomically replaces the file at `path` with one that holds `record`, for an operator's repair.
     public static func replace(
         path: String, with record: HardStateRecord, fileSystem: any FileSystem
     ) throws(SegmentedLogError) {
@@ -116,12 +117,12 @@ public final class HardStateFile: Sendable {
         try onDisk { () throws(FileIOError) in try fileSystem.replaceFile(path, with: slot + slot) }
     }
 
-    /// Whether there is a file with that name, whatever it holds.
+    /// Returns whether the file exists, without checking its content.
     public static func exists(path: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> Bool {
         try onDisk { () throws(FileIOError) in try fileSystem.exists(path) }
     }
 
-    /// Reads a file that nobody needs to have open, changing nothing; nil when it is missing.
+    /// Reads the newest record without changing the file. Returns nil if the file is missing.
     public static func read(
         path: String, fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> HardStateRecord? {
@@ -165,10 +166,10 @@ public final class HardStateFile: Sendable {
         state.withLock { $0.newest.sequence == 0 ? nil : ($0.newest.record.term, $0.newest.record.vote) }
     }
 
-    /// What is stored; all zero when nothing ever was.
+    /// The newest record; all zero if none was ever stored.
     public var record: HardStateRecord { state.withLock { $0.newest.record } }
 
-    /// Whether both slots hold the same.
+    /// Whether both slots hold the same record.
     public var isSettled: Bool { state.withLock { $0.isSettled } }
 
     /// The file's path.
@@ -190,8 +191,7 @@ public final class HardStateFile: Sendable {
                 throw SegmentedLogError(
                     .poisoned, "the term and vote were given up after: \(failure); restart the node", path: file.path)
             }
-            // No file gets there by being written: the next slot would be taken for damage, and what it holds be
-            // forgotten.
+            // Only an altered file gets here. The next slot would be read as corrupt, and its record lost.
             guard state.newest.sequence < Self.sequenceMax - 1 else {
                 throw SegmentedLogError(
                     .corruption, "the numbers of its slots are used up: the file was altered; restore it from a backup",
@@ -211,8 +211,9 @@ public final class HardStateFile: Sendable {
         }
     }
 
-    /// Stores records in several files, one in each; all are on their way to the disk at the same time. A failure is
-    /// final and shows at the file's next ``store(_:)``.
+    /// Stores one record in each of several files, as one I/O batch on the file system of the log `disk`.
+    ///
+    /// A failure is final. The file's next ``HardStateFile/store(_:)`` reports it.
     /// - Complexity: one durable write for each file.
     public static func store(
         together records: [(file: HardStateFile, record: HardStateRecord)], on disk: SegmentedLog
@@ -249,11 +250,11 @@ public final class HardStateFile: Sendable {
         }
     }
 
-    /// The log is going to be written without a sync. Comes before such a write: a power cut must not go unnoticed.
+    /// Records that the log will be written without a sync. Call it first, so that a power cut can be detected.
     /// - Complexity: one durable write, the first time after ``noteSynced()``.
     public func noteUnsynced() throws(SegmentedLogError) { try noteUnsynced(in: powerCycle) }
 
-    /// A sync covers all of the log.
+    /// Records that the whole log is synced.
     public func noteSynced() throws(SegmentedLogError) { try noteUnsynced(in: 0) }
 
     private func noteUnsynced(in powerCycle: UInt64) throws(SegmentedLogError) {
@@ -263,7 +264,7 @@ public final class HardStateFile: Sendable {
         try store(record)
     }
 
-    /// Stores a record in both slots, so that damage to one of them, while nothing is written, takes nothing along.
+    /// Stores a record in both slots, so that damage to one slot of an idle file loses nothing.
     /// - Complexity: two durable writes; none when both hold it already.
     public func settle(_ record: HardStateRecord) throws(SegmentedLogError) {
         let isStored = state.withLock { $0.newest.record == record }
@@ -271,9 +272,9 @@ public final class HardStateFile: Sendable {
         if !state.withLock({ $0.isSettled }) { try store(record) }
     }
 
-    /// magic u32 | version u32 | sequence u64 | term u64 | vote u64 | commit u64 | floor: index u64, term u64, head
-    /// u64 | flags u32 | CRC-32C of these 68 bytes u32 | zeros. Version 3, written only where there is need of it, has
-    /// 4 zeros in the place of that sum, then: unsyncedIn u64 | CRC-32C of these 80 bytes u32 | zeros.
+    /// magic u32 | version u32 | sequence u64 | term u64 | vote u64 | commit u64 | floor: index u64, term u64, head u64
+    /// | flags u32 | CRC-32C of these 68 bytes u32 | zeros. Version 3 is written only if `unsyncedIn` is set. It has 4
+    /// zeros instead of that checksum, then: unsyncedIn u64 | CRC-32C of these 80 bytes u32 | zeros.
     private static func encode(_ slot: Slot) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: slotBytes)
         let record = slot.record
@@ -298,7 +299,7 @@ public final class HardStateFile: Sendable {
         return bytes
     }
 
-    /// Whether a slot is of a version that this one can't read, and not one of ours whose version was damaged.
+    /// Whether a slot has a newer format, as opposed to a known format with a damaged version field.
     private static func isNewer(_ slot: ArraySlice<UInt8>) -> Bool {
         var bytes = Array(slot)
         guard bytes.count == slotBytes, bytes.starts(with: withUnsafeBytes(of: magic.littleEndian, Array.init)),

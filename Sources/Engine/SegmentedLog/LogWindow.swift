@@ -1,5 +1,5 @@
-// A mapped part of the active segment, for appends that need not be durable: a store to memory costs a tenth of a
-// write, and survives the process as well. It must lie inside of reserved space, where no store can meet a full disk.
+// A mapped part of the active segment, for appends that need not be durable. A store to memory costs a tenth of a write
+// and also survives a process crash. The window must lie in reserved space, because a store can't report a full disk.
 import FileIO
 
 struct LogWindow: Sendable {
@@ -16,7 +16,7 @@ struct LogWindow: Sendable {
         let page = UInt64(FileCaching.alignmentBytes)
         origin = position / page * page
         let end = max(position + UInt64(count), min(origin + Self.bytes, fileEnd))
-        // The first window may be all that is ever mapped; behind it nobody syncs, so the pages are all needed soon.
+        // The first window may be the only one. A log that gets past it does not sync, and will fill all pages soon.
         let mapping = try file.map(at: origin, count: Int(end - origin), isFilledSoon: origin > 0)
         guard let mapping else { return nil }
         self.mapping = mapping

@@ -1,8 +1,8 @@
-// The sparse index of one segment: a pure function of the segment's frames, kept in memory, written out when the
-// segment is sealed and rebuilt when the file is missing or does not match. Losing it may cost time, never an answer.
+// The sparse index of one segment. It is kept in memory, written when the segment is sealed, and rebuilt from the
+// frames if its file is missing or does not match. Losing the file costs only time.
 import CEngine
 
-/// Finds the neighbourhood of an index or of an offset in a segment.
+/// Finds the file position from which to scan for an index or an offset.
 struct SegmentIndex: Hashable, Sendable {
     /// One frame of the segment.
     struct Entry: Hashable, Sendable {
@@ -25,14 +25,14 @@ struct SegmentIndex: Hashable, Sendable {
         self.head = head
     }
 
-    /// False for a frame so far behind the segment's head that an entry has no room for its offset or index.
+    /// False if the frame's offset or index, relative to the segment's start, does not fit into 32 bits.
     func holds(_ header: FrameHeader) -> Bool {
         header.baseOffset - head.nextOffset <= UInt64(UInt32.max)
             && header.index - head.lastIndex <= UInt64(UInt32.max)
     }
 
-    /// Notes a frame when an entry is due: the first, one after `interval` bytes, each start of a term, and each frame
-    /// that recovery must be able to name (membership and prefix trim).
+    /// Adds an entry for the first frame, every `interval` bytes, at each new term, and for each frame that recovery
+    /// reports (membership and prefix trim).
     mutating func note(_ header: FrameHeader, at position: UInt64, interval: Int) {
         if let last = entries.last, last.term == header.term, position - UInt64(last.position) < UInt64(interval),
             header.kind != .membership, header.kind != .prefixTrim
@@ -46,7 +46,7 @@ struct SegmentIndex: Hashable, Sendable {
                 position: UInt32(position), kind: header.kind, term: header.term))
     }
 
-    /// Forgets entries at or behind a file position.
+    /// Removes the entries at or after a file position.
     mutating func cut(at position: UInt64) {
         while let last = entries.last, UInt64(last.position) >= position { entries.removeLast() }
     }

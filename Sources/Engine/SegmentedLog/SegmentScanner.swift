@@ -1,28 +1,28 @@
-// Walks the frames of one segment file through a window of memory, checking both checksums of each. It reports what it
-// finds and decides nothing: whether a bad frame is a torn tail or corruption is recovery's business.
+// Reads the frames of one segment file through a buffer and verifies both checksums of each. It only reports bad
+// frames: recovery decides whether they are a torn tail or corruption.
 import CEngine
 import FileIO
 
 struct SegmentScanner {
     enum Step {
         case frame(FrameHeader)
-        /// The given end was reached exactly behind a frame.
+        /// The previous frame ended exactly at `end`.
         case end
         /// The frame at `position` has more bytes than asked for; its payload was not looked at.
         case tooLarge
-        /// No whole valid frame begins at `position`. `isUnknown` when its checksum holds but a newer version wrote it.
+        /// No valid frame begins at `position`. `isUnknown`: the checksum matches, but a newer version wrote the frame.
         case bad(String, isUnknown: Bool)
     }
 
     let file: any File
-    /// Bytes of the file that may be looked at.
+    /// The file position at which the scan stops.
     let end: UInt64
     /// Where the next frame begins.
     private(set) var position: UInt64
     private let windowBytes: Int
     private var window: [UInt8] = []
     private var windowStart: UInt64 = 0
-    /// Where the frame that ``next()`` returned last begins.
+    /// The position of the frame that was returned last.
     private(set) var framePosition: UInt64 = 0
 
     /// - Parameter windowBytes: bytes per read; a frame that is larger gets a read of its own.
@@ -33,7 +33,7 @@ struct SegmentScanner {
         self.windowBytes = max(windowBytes, FrameHeader.byteCount)
     }
 
-    /// Reads the frame at `position` and moves behind it. After anything but `.frame` the position stays.
+    /// Reads the frame at `position`. Advances only if it returns `.frame`.
     mutating func next(atMost bytesMax: Int = .max) throws(SegmentedLogError) -> Step {
         if position >= end { return .end }
         guard try fill(FrameHeader.byteCount) else { return .bad("a header is cut short", isUnknown: false) }
@@ -60,8 +60,8 @@ struct SegmentScanner {
         }
     }
 
-    /// Reads the frame at `position` as ``next(atMost:)`` does and moves behind it, but of a payload that is larger
-    /// than the window only the first bytes: its checksum is not looked at.
+    /// Like `next(atMost:)`, but if the frame is larger than the window, reads only the first bytes of its payload and
+    /// does not verify the payload's checksum.
     mutating func nextHead(showing payloadBytes: Int) throws(SegmentedLogError) -> Step {
         let step = try next(atMost: windowBytes)
         guard case .tooLarge = step else { return step }
@@ -74,7 +74,7 @@ struct SegmentScanner {
         return .frame(header)
     }
 
-    /// Calls `body` with the first bytes of the payload that ``nextHead(showing:)`` returned last.
+    /// Calls `body` with the first payload bytes of the frame that `nextHead(showing:)` returned last.
     func withHead(of header: FrameHeader, showing payloadBytes: Int, _ body: (UnsafeRawBufferPointer) -> Void) {
         let start = Int(framePosition - windowStart) + FrameHeader.byteCount
         window.withUnsafeBytes {
@@ -82,7 +82,7 @@ struct SegmentScanner {
         }
     }
 
-    /// Calls `body` with the encoded bytes of the frame that ``next()`` returned last.
+    /// Calls `body` with the encoded bytes of the frame that `next(atMost:)` returned last.
     func withFrame(_ body: (UnsafeRawBufferPointer) -> Void) {
         window.withUnsafeBytes {
             body(UnsafeRawBufferPointer(rebasing: $0[Int(framePosition - windowStart)..<Int(position - windowStart)]))
@@ -98,16 +98,16 @@ struct SegmentScanner {
         let (file, position) = (file, position)
         window = try onDisk { () throws(FileIOError) in try file.read(count: wanted, at: position) }
         windowStart = position
-        // A shorter answer means that the file was cut since its size was taken.
+        // A short read means that the file was truncated after its size was read.
         return window.count >= count
     }
 }
 
-/// What stands behind the first bad position of a segment.
+/// Describes the bytes that follow the last valid frame of a segment.
 struct SegmentRemainder {
-    /// Position behind the last byte that is not zero; nil when all are zero.
+    /// The position after the last nonzero byte; nil if all bytes are zero.
     var dirtyEnd: UInt64?
-    /// A marker that promises more than what precedes the bad position, and where it stands.
+    /// A sync marker that proves that entries after the last valid frame were durable.
     var proof: (marker: FrameHeader, position: UInt64)?
 
     /// Searches `[start, end)` byte by byte.
@@ -130,7 +130,7 @@ struct SegmentRemainder {
         if isZero(bytes) { return }
         if let last = bytes.lastIndex(where: { $0 != 0 }) { dirtyEnd = start + UInt64(last) + 1 }
         guard bytes.count >= FrameHeader.byteCount, let base = bytes.baseAddress else { return }
-        // The first byte of the magic is tested alone: that is what almost every position fails.
+        // Test the first byte of the magic alone: it rules out almost every position.
         let first = UInt8(truncatingIfNeeded: frameMagic)
         for offset in 0...bytes.count - FrameHeader.byteCount where bytes[offset] == first {
             guard case .frame(let header, _) = FrameHeader.decode(base + offset) else { continue }

@@ -1,5 +1,5 @@
-// Appending: one vectored write per batch, made durable by the write itself or by one sync. Nothing is told to readers
-// before it is written, and nothing is called durable before the disk said so.
+// Appends each batch with one vectored write, made durable by the write itself or by one sync. Readers see a batch only
+// after it is written, and it counts as durable only after the disk has confirmed it.
 public import FileIO
 import Synchronization
 
@@ -19,19 +19,19 @@ extension SegmentedLog {
         }
     }
 
-    /// An append whose room was made and whose bytes were not written yet.
+    /// An append that has its space but is not written yet.
     struct BegunAppend {
         fileprivate(set) var start: Start
-        /// Encoded, in front of the batch; often empty.
+        /// The encoded sync markers to write before the batch; often empty.
         fileprivate(set) var marker: [UInt8] = []
-        /// Zeros behind the batch.
+        /// The number of zeros to write after the batch.
         fileprivate(set) var zeroCount = 0
-        /// Of the write itself.
+        /// The durability of the write itself, apart from a following sync.
         fileprivate(set) var ownDurability: WriteDurability
         fileprivate var needsSync: Bool
         fileprivate var isDurable: Bool
 
-        /// Calls `body` with what to write, back to back; the memory is valid until it returns.
+        /// Calls `body` with the buffers to write. They are valid only during the call.
         func withBuffers(_ batch: FrameBatch, _ body: ([UnsafeRawBufferPointer]) -> Void) {
             marker.withUnsafeBytes { marker in
                 batch.bytes.withUnsafeBytes { frames in
@@ -45,16 +45,16 @@ extension SegmentedLog {
         }
     }
 
-    /// The first part: checks, closes a full segment, makes room, and says what to write where.
+    /// Prepares an append: checks the batch, rolls a full segment, reserves space and plans the write.
     func begin(
         _ writer: inout WriterState, _ batch: FrameBatch, _ durability: WriteDurability
     ) throws(SegmentedLogError) -> BegunAppend {
         try checkContinues(batch)
         try rollIfFull(&writer, adding: batch)
         let start = state.withLock { Start($0) }
-        // A marker in front of it, and one behind it.
+        // Leave room for a sync marker before the batch and one after it.
         try reserve(&writer, start, adding: UInt64(batch.byteCount + 2 * FrameHeader.byteCount))
-        // A durable write covers its own bytes only; older ones that are not durable need the sync of the file.
+        // A durable write covers only its own bytes. Older unsynced bytes need a sync of the file.
         let coversAll = start.durableIndex == start.end.lastIndex
         var append = BegunAppend(
             start: start, ownDurability: durability == .power && coversAll ? .power : .process,
@@ -73,7 +73,7 @@ extension SegmentedLog {
         return append
     }
 
-    /// The last part, after the write: the sync where one is due, and everybody sees the batch.
+    /// Completes an append after its write: syncs if needed, then makes the batch visible to readers.
     func finish(_ writer: inout WriterState, _ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
         if append.needsSync {
             try onDisk { () throws(FileIOError) in try append.start.file.sync() }
@@ -89,7 +89,7 @@ extension SegmentedLog {
         }
     }
 
-    /// Makes everything appended so far durable. May run beside the writer and beside another sync.
+    /// Makes everything appended so far durable. May run concurrently with the writer and with other syncs.
     public func sync() throws(SegmentedLogError) {
         // Entries of closed segments are durable, so the active file is all there is to sync.
         let before = try state.withLock { state throws(SegmentedLogError) in
@@ -114,11 +114,11 @@ extension SegmentedLog {
         }
     }
 
-    /// Makes the log durable and says so at its end, so that damage there can't be taken for an interrupted write.
+    /// Syncs the log and appends a sync marker, so that damage at the end can't be mistaken for a torn write.
     ///
-    /// For logs that have been idle for a while, and before the process ends: never between writes.
-    /// - Parameter durability: of the marker itself; with `.process` damage may go unnoticed after a power cut.
-    /// - Returns: false when the end was marked already.
+    /// Call it when the log has been idle for a while and before the process ends, not between writes.
+    /// - Parameter durability: applies to the marker. With `.process`, damage may go unnoticed after a power cut.
+    /// - Returns: false if no marker was written: one covers the end already, or the segment has no room.
     /// - Complexity: one write of 48 bytes, a sync before it when entries are not durable yet.
     @discardableResult
     public func markEnd(durability: WriteDurability = .power) throws(SegmentedLogError) -> Bool {
@@ -128,12 +128,12 @@ extension SegmentedLog {
                 return state.end.lastIndex
             }
             guard writer.markedIndex < end else { return false }
-            // The marker must not reach the disk before what it promises.
+            // The marker must not reach the disk before the entries that it covers.
             try sync()
             let (start, marker) = state.withLock { (Start($0), $0.active.endMarker) }
             guard let marker else { return false }
             try reserve(&writer, start, adding: UInt64(marker.count))
-            // An idle log is as long as its frames. If the power goes before the marker is durable the zeros stay.
+            // Release an idle log's trailing zeros. They may stay if power fails before the marker is durable.
             let givesBack = durability == .power && !options.reservesSegments && writer.fileEnd > start.position
             try onDisk { () throws(FileIOError) in
                 if givesBack { try start.file.truncate(to: start.position) }
@@ -149,7 +149,7 @@ extension SegmentedLog {
         }
     }
 
-    /// Whether nothing has been appended behind the last marker.
+    /// Whether a sync marker covers the last entry.
     public var isEndMarked: Bool {
         writer.withLock { writer in state.withLock { writer.markedIndex >= $0.end.lastIndex } }
     }

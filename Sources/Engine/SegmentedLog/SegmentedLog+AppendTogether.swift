@@ -1,16 +1,19 @@
-// Appends to several logs at once: their writes go to the disk backend as one batch, so that one submission and one
-// wait do for all partitions of a turn. Each log keeps its own rules, checks and failures; no order between logs is
-// promised.
+// Appends to several logs with one I/O batch, so that many partitions share one submission and one wait. Each log is
+// checked, and fails, on its own. The logs may be written in any order.
 public import FileIO
 
 /// One log's share of ``SegmentedLog/append(together:)``.
 public struct LogAppend: Sendable {
+    /// The log to append to.
     public let log: SegmentedLog
+    /// The frames to append; they must continue the log.
     public let batch: FrameBatch
+    /// How durable the frames must be when the append returns.
     public let durability: WriteDurability
-    /// Nil when the batch was appended as ``SegmentedLog/append(_:durability:)`` promises.
+    /// The error of this append; nil if it succeeded.
     public var failure: SegmentedLogError?
 
+    /// Describes an append without performing it.
     public init(_ log: SegmentedLog, _ batch: FrameBatch, durability: WriteDurability) {
         self.log = log
         self.batch = batch
@@ -19,10 +22,10 @@ public struct LogAppend: Sendable {
 }
 
 extension SegmentedLog {
-    /// Writes of one batch: each holds its log's lock and some stack meanwhile.
+    /// The most writes in one batch. Each holds its log's lock and some stack until the batch ends.
     private static let togetherMax = 64
 
-    /// Appends to logs that are all different; returns when each is done or has failed. A log's failure is its own.
+    /// Appends to distinct logs and waits for all of them. One log's failure does not affect the others.
     /// - Complexity: one submission for up to 64 logs, on a backend that takes batches.
     public static func append(together appends: inout [LogAppend]) {
         for start in stride(from: 0, to: appends.count, by: togetherMax) {
@@ -31,8 +34,8 @@ extension SegmentedLog {
         }
     }
 
-    /// Begins the first append, has the others staged and all of them written while this log is held and its bytes stay
-    /// where they are, and finishes. Locks of several logs are only ever taken by the one thread that writes them.
+    /// Begins the first append, recurses for the others, and finishes after the innermost call has written them all.
+    /// The recursion keeps each log locked and its buffers valid. Only the logs' writer thread ever locks several logs.
     private static func stage(
         _ appends: inout [LogAppend], _ range: Range<Int>, _ operations: inout [FileOperation]
     ) {

@@ -1,30 +1,32 @@
-// One segment for people to read: its frames in order, up to the first that does not hold. It reads only, and needs
-// neither the other segments nor the index.
+// Lists the frames of one segment for people, up to the first invalid frame. It only reads, and needs neither the other
+// segments nor the index.
 public import FileIO
 
 extension SegmentedLog {
-    /// What one segment file holds.
+    /// The content of one segment file.
     public struct SegmentDump: Sendable {
+        /// A valid frame of the segment.
         public struct Frame: Sendable, Hashable {
-            /// Where its header begins in the file.
+            /// The byte position of the header in the file.
             public var position: UInt64
+            /// The decoded header.
             public var header: FrameHeader
         }
 
-        /// Entries and markers.
+        /// The entries and sync markers, in file order.
         public var frames: [Frame] = []
         /// Frames that were left out because of the limit.
         public var omitted = 0
         /// Where the last good frame ends.
         public var end: UInt64 = 0
+        /// The size of the file.
         public var fileBytes: UInt64 = 0
         /// Why the dump ends early; nil when nothing but zeros follows.
         public var fault: String?
     }
 
-    /// Reads the segment at `path`, checking every frame.
-    /// - Parameter limit: frames to keep; the others are checked and counted.
-    /// - Throws: only what the disk says; damage is in the result.
+    /// Checks every frame of the segment at `path`, lists the first `limit` frames and counts the others.
+    /// - Throws: only I/O errors. The result reports damage.
     public static func dump(
         segment path: String, fileSystem: any FileSystem, limit: Int
     ) throws(SegmentedLogError) -> SegmentDump {
@@ -57,7 +59,7 @@ extension SegmentedLog {
         return dump
     }
 
-    /// Moves over a frame; nil, or what it contradicts.
+    /// Advances past a frame. Returns the broken invariant, or nil.
     private static func advance(_ end: inout LogEnd?, over header: FrameHeader, at position: UInt64) -> String? {
         guard var next = end else {
             guard header.kind == .syncMarker else { return "a segment begins with a marker" }

@@ -1,15 +1,15 @@
-// A hash over a stretch of the log, for comparing replicas: a group whose log is its data has no other state. It reads
-// the frames as a follower's catch-up does, in bounded pieces, and needs no lock while it reads.
+// Hashes a range of the log, to compare the replicas of a group whose log is its only state. It reads the frames in
+// bounded chunks, as a follower's catch-up does, and holds no lock while it reads.
 
 extension SegmentedLog {
     /// Bytes read at a time.
     private static let hashBytes = 1 << 20
 
-    /// Hashes the checksums of the frames `index...through`, headers and payloads: equal on replicas that hold the same
-    /// frames. 0 for an empty stretch. Blocks on the disk.
+    /// Hashes the header and payload checksums of the frames `index...last`. Blocks on the disk.
     ///
-    /// - Parameter isCancelled: asked between two pieces; true ends the work with
-    ///   ``SegmentedLogError/Code/outOfRange``.
+    /// Replicas with the same frames get the same hash. An empty range gives 0.
+    /// - Throws: ``SegmentedLogError/Code/outOfRange`` if the log lacks an entry, or if `isCancelled`, which is called
+    ///   before each chunk, returns true.
     public func hash(
         from index: UInt64, through last: UInt64, unless isCancelled: () -> Bool = { false }
     ) throws(SegmentedLogError) -> UInt64 {

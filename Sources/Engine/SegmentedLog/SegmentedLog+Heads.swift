@@ -1,19 +1,20 @@
-// The beginnings of record batches, for whoever wants to know who wrote them and not what. Payloads that fit a window
-// are checked as in every read; of larger ones only the first bytes are fetched from the disk, and their checksums are
-// not looked at.
+// Reads only the first bytes of record batches, to find out which producer wrote them. Payloads that fit the read
+// window are verified as usual. Larger payloads are not read in full, so their checksums are not verified.
 import FileIO
 import Synchronization
 
 extension SegmentedLog {
     /// Where a log begins.
     public struct Head: Hashable, Sendable {
-        /// The entry before the first one that the log holds, and its term; 0 at the beginning of all.
+        /// The index before the log's first entry; 0 if the log begins at index 1.
         public var index: UInt64
+        /// The term of the entry at `index`.
         public var term: UInt64
-        /// Of the first record that the log holds, or would hold.
+        /// The offset of the log's first record, or of the next record if the log has none.
         public var offset: UInt64
     }
 
+    /// The position at which the log begins now.
     public var head: Head {
         state.withLock { state in
             let head = state.segments[0].head
@@ -23,12 +24,13 @@ extension SegmentedLog {
 
     private static let headWindowBytes = 32 * 1024
 
-    /// Shows the beginning of each frame that holds records, from the one that holds `offset` up to and not beyond
-    /// `belowOffset`, in their order.
+    /// Visits the first bytes of each record frame in a range of offsets, in order.
     /// - Parameters:
-    ///   - payloadBytes: of each payload, at most.
-    ///   - body: gets a frame's header and those bytes, which are valid inside the call only.
-    /// - Throws: also when the log was cut meanwhile; what was shown until then was right.
+    ///   - offset: the visit begins with the frame that holds this offset.
+    ///   - belowOffset: the visit stops before a frame that reaches this offset.
+    ///   - payloadBytes: the most bytes to show of each payload.
+    ///   - body: receives a frame's header and those bytes, which are valid only during the call.
+    /// - Throws: also if the log is cut during the visit. The frames visited until then were correct.
     public func visitRecords(
         from offset: UInt64, belowOffset: UInt64, payloadBytes: Int,
         _ body: (FrameHeader, UnsafeRawBufferPointer) -> Void
@@ -48,7 +50,7 @@ extension SegmentedLog {
                 if header.kind == .records { scanner.withHead(of: header, showing: payloadBytes) { body(header, $0) } }
                 next = header.endOffset
             }
-            // Each segment but the last one holds records, so a whole one always leads further.
+            // Every segment but the last holds records, so a complete scan always makes progress.
             guard scanner.position == plan.end, next > from else {
                 throw SegmentedLogError(
                     .corruption, "a frame can't be read; the node must fetch this log from its peers again",

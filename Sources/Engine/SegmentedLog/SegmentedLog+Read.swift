@@ -1,10 +1,10 @@
-// Reading, from any thread, beside the writer. Where to read is looked up under the lock; the file is read outside of
-// it. Every frame that is handed out had both checksums verified and follows its predecessor. An answer ends in front
-// of a frame that is damaged, and a read that begins with that frame is an error: it is never skipped.
+// Reads may run on any thread, concurrently with the writer. A read finds its position under the lock and reads the
+// file outside the lock. It verifies both checksums and the index of every frame. A damaged frame is never skipped: a
+// read stops before it, and a read that begins with it fails.
 import FileIO
 import Synchronization
 
-/// Bytes that one look into a file fetches at least, so that small reads don't pay one call per frame.
+/// The smallest read from a file, so that small frames don't cost one system call each.
 private let windowBytesMin = 4 * 1024
 private let windowBytesMax = 8 * 1024 * 1024
 
@@ -36,9 +36,10 @@ extension SegmentedLog {
         }
     }
 
-    /// Reads record frames from the one that holds `offset` (which may begin below it) on, up to and not beyond
-    /// `belowOffset` (the high watermark): as many whole frames as fit `maxBytes`, at least one if there is one.
-    /// Frames of other kinds are left out, so indexes may have holes.
+    /// Reads the record frames from the one that holds `offset` up to `belowOffset` (the high watermark).
+    ///
+    /// Returns as many whole frames as fit `maxBytes`, and at least one if there is one. The first may begin below
+    /// `offset`. Frames of other kinds are left out, so indexes may have holes.
     public func readOffsets(
         from offset: UInt64, belowOffset: UInt64, maxBytes: Int
     ) throws(SegmentedLogError) -> FrameBatch {
@@ -85,7 +86,7 @@ extension SegmentedLog {
         return try read(from: index, through: index, maxBytes: 0).headers.first
     }
 
-    /// Where to look, as it stood under the lock.
+    /// The file range to read, captured under the lock.
     struct ReadPlan {
         var segment: Int
         var path: String
@@ -93,7 +94,7 @@ extension SegmentedLog {
         var file: (any File)?
         var start: UInt64
         var end: UInt64
-        /// Index of the entry before the first frame from `start` on.
+        /// The index before the first entry at or after `start`.
         var before: UInt64
 
         init(_ state: State, _ position: Int, _ floor: SegmentIndex.Entry?) {
@@ -162,16 +163,15 @@ extension SegmentedLog {
         }
     }
 
-    /// A closed segment was found damaged: without its index file the next opening reads it in full, and finds that
-    /// too.
+    /// Removes the index file of a damaged closed segment, so that the next recovery scans it and finds the damage.
     private func distrust(_ plan: ReadPlan) {
         guard plan.file == nil, plan.path.hasSuffix(".log") else { return }
         // The read fails whether or not the file can be removed.
         try? fileSystem.remove(plan.path.dropLast(4) + ".index")
     }
 
-    /// Runs a read again when the log was changed under it. After a truncation even a good answer is void: it may join
-    /// frames of before and after. A failure of an unchanged log is thrown.
+    /// Repeats a read if the log was truncated or trimmed meanwhile. After a truncation even a successful read is
+    /// discarded, because it may mix old and new frames. A failure on an unchanged log is thrown.
     private func consistently(
         _ read: () throws(SegmentedLogError) -> FrameBatch
     ) throws(SegmentedLogError) -> FrameBatch {
@@ -182,7 +182,7 @@ extension SegmentedLog {
                 if state.withLock({ $0.truncations }) == before.0 { return batch }
             } catch {
                 let after = state.withLock { ($0.truncations, $0.segments[0].head) }
-                // Each turn needs another change of the log, so this ends.
+                // Each retry needs another change of the log, so the loop ends.
                 if error.code == .outOfRange || error.code == .poisoned || before == after { throw error }
             }
         }

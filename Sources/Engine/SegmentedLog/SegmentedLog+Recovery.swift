@@ -1,6 +1,6 @@
-// Opening a log. Closed segments are trusted when their index file fits, for they were durable before their successor
-// was made; the last one is read in full. A bad frame there is a torn write, and cut off, unless a later marker proves
-// that it was durable: then it is corruption, and the log does not open. Nothing is ever repaired by guessing.
+// Opens a log. A closed segment is trusted if its index file matches, because it was durable before its successor was
+// created. The last segment is read in full. A bad frame there is cut off as a torn write, unless a later sync marker
+// proves that it was durable: then it is corruption, and the log does not open. Nothing is repaired by guessing.
 public import FileIO
 
 /// A log as it was found.
@@ -11,11 +11,12 @@ struct RecoveredLog {
 }
 
 extension SegmentedLog {
-    /// Opens the log in a directory. Everything that was found is durable on return, and its end is marked as durable.
+    /// Opens the log in a directory. All recovered entries are durable on return.
     ///
-    /// - Parameter floor: what is known of the log from elsewhere. Nil: nothing, so that a missing log is created.
-    ///   Otherwise the log was there, and held at least that entry; then a log that is missing, empty or shorter, or
-    ///   that holds another entry there, is refused (``SegmentedLogError/Code/incomplete``) and left as it is.
+    /// Without a `floor`, a missing log is created, and a sync marker is written at the end. With a `floor`, the log
+    /// must exist and hold at least that entry.
+    /// - Throws: ``SegmentedLogError/Code/incomplete`` if the log is missing, empty, shorter than the floor, or has
+    ///   another entry there. The log is then left as it is.
     /// - Complexity: O(bytes of the last segment + segments).
     public static func open(
         directory: String, fileSystem: any FileSystem, options: Options = Options(), floor: LogFloor? = nil
@@ -32,7 +33,7 @@ extension SegmentedLog {
             directory: directory, fileSystem: fileSystem, options: options, recovered: recovered)
     }
 
-    /// Whether a folder holds a log with more in it than what making one leaves; changes nothing.
+    /// Returns whether a folder holds more than a newly created, empty log. Changes nothing.
     public static func holdsEntries(
         directory: String, fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> Bool {
@@ -49,7 +50,7 @@ extension SegmentedLog {
     }
 }
 
-/// One opening of a log.
+/// Recovers one log from its files.
 struct LogOpening {
     let directory: String
     let fileSystem: any FileSystem
@@ -75,7 +76,7 @@ struct LogOpening {
             segments.append(try openClosed(stems[position], heads[position], next))
         }
         if heads.count < stems.count {
-            // The last segment's making was interrupted; it held nothing, so it is made again.
+            // The creation of the last segment was interrupted. It held no entries, so create it again.
             let stem = stems.removeLast()
             let torn = stem + ".log"
             if segments.isEmpty, floor != nil { throw incomplete("the log is empty") }
@@ -97,8 +98,8 @@ struct LogOpening {
         return finish(segments + [active.segment], active.file, active.writer, torn: active.torn)
     }
 
-    /// Refuses segments that hold less than what is known to have been durable.
-    /// - Parameter bad: why the last segment ends where it does, when bytes follow that are no frame.
+    /// Throws if the segments do not reach the floor.
+    /// - Parameter bad: why the scan of the last segment stopped, if invalid bytes follow its frames.
     private func checkFloor(
         of segments: [SegmentedLog.Segment], bad: String? = nil
     ) throws(SegmentedLogError) {
@@ -145,7 +146,7 @@ struct LogOpening {
         }
     }
 
-    /// Reads the marker that a segment begins with; nil when the last segment's making was interrupted.
+    /// Reads a segment's first sync marker. Returns nil if the creation of the last segment was interrupted.
     func readHead(_ stem: String, isLast: Bool) throws(SegmentedLogError) -> LogEnd? {
         let path = stem + ".log"
         let (file, size) = try open(path, .read)
@@ -163,7 +164,7 @@ struct LogOpening {
             return head
         }
         if case .bad(let field, isUnknown: true) = step { throw unsupported(field, path, 0) }
-        // The first marker is durable before anything is written behind it.
+        // The first marker is durable before anything is written after it.
         let rest = try SegmentRemainder(of: file, from: UInt64(FrameHeader.byteCount), end: size, above: 0)
         guard isLast, rest.dirtyEnd == nil else {
             throw corruption("the marker that begins the segment is damaged", path, 0)
@@ -226,10 +227,10 @@ struct LogOpening {
                 let promised = segment.index.floor(index: scan.markedIndex)
                 try writeAgain(file, from: promised.map { UInt64($0.position) } ?? 0, to: end)
             }
-            // What a killed process wrote may be in the page cache only.
+            // A killed process may have left its writes in the page cache only.
             try file.sync()
             try fileSystem.syncDirectory(directory)
-            // Whoever knows a floor moves it to the end now, which says the same at less cost.
+            // A caller that keeps a floor now moves it to the end, which is cheaper than a marker.
             guard floor == nil, scan.markedIndex < segment.end.lastIndex, let marker = segment.endMarker else { return }
             // From here on a damaged end can't look like an interrupted write.
             try file.write(bytes: marker, at: end, durability: .power)
@@ -241,22 +242,21 @@ struct LogOpening {
         return (segment, file, writer, torn)
     }
 
-    /// Whether the zeros behind the frames are space that is reserved. A copy of the file may have a hole there.
+    /// Reserves the space after the frames again, as a copied file may have a hole there. Returns whether it did.
     private func hasRoom(_ file: any File, from end: UInt64, to size: UInt64) throws(SegmentedLogError) -> Bool {
         guard options.reservesSegments else { return false }
         do throws(SegmentedLogError) {
             try makingRoom { () throws(FileIOError) in try file.reserve(at: end, count: size - end) }
             return true
         } catch {
-            // On a full disk it is for the next append to say so.
+            // The next append reports a full disk.
             guard error.isRepeatable else { throw error }
             return false
         }
     }
 
-    /// Writes what no marker promises once more, before it is synced: after a failed sync the kernel takes pages for
-    /// clean that the device never got, and a sync alone would skip them ("Can Applications Recover from fsync
-    /// Failures?", ATC 2020).
+    /// Rewrites the bytes that no sync marker covers. After a failed sync the kernel treats unwritten pages as clean,
+    /// so another sync alone would skip them ("Can Applications Recover from fsync Failures?", ATC 2020).
     private func writeAgain(_ file: any File, from start: UInt64, to end: UInt64) throws(FileIOError) {
         var position = start
         while position < end {
@@ -268,10 +268,10 @@ struct LogOpening {
     }
 
     struct Scan {
-        /// What precedes the first bad frame.
+        /// The segment up to its first bad frame.
         var segment: SegmentedLog.Segment
         var markedIndex: UInt64
-        /// Why the scan ended before the end of the file, nil when all of it is good. What follows may be mere zeros.
+        /// Why the scan stopped early, which trailing zeros also cause; nil if the whole file is valid.
         var bad: String?
     }
 
@@ -362,7 +362,7 @@ extension SegmentedLog.Segment {
         return self.index.floor(index: index)?.term
     }
 
-    /// The encoded marker that promises the whole segment; nil when there is no room for one.
+    /// The encoded sync marker that covers the whole segment; nil if there is no room for one.
     var endMarker: [UInt8]? {
         guard byteCount + UInt64(FrameHeader.byteCount) <= UInt64(UInt32.max) else { return nil }
         return SegmentedLog.marker(end: end, durableIndex: end.lastIndex, position: byteCount).encoded
@@ -370,12 +370,12 @@ extension SegmentedLog.Segment {
 }
 
 extension LogOpening.Scan {
-    /// What follows the good frames in a file of `end` bytes.
+    /// Examines the bytes after the valid frames in a file of `end` bytes.
     func remainder(of file: any File, end: UInt64) throws(SegmentedLogError) -> SegmentRemainder {
         try SegmentRemainder(of: file, from: segment.byteCount, end: end, above: segment.end.lastIndex)
     }
 
-    /// Takes a valid frame at `position`; nil when it fits what precedes it, else what contradicts it.
+    /// Adds a frame with valid checksums to the scan. Returns the broken invariant, or nil.
     fileprivate mutating func accept(_ header: FrameHeader, at position: UInt64, _ interval: Int) -> String? {
         if header.kind == .syncMarker {
             if let violation = segment.end.check(marker: header, at: position) { return violation }

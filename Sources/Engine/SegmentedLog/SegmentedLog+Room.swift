@@ -1,6 +1,6 @@
-// Room for the next append: space that is reserved or filled with zeros ahead of it, and a new segment when the old one
-// is full. A segment is durable before its successor exists, which is what lets recovery tell a lost tail from damage.
-// What can't get space changes nothing that readers or recovery see.
+// Makes room for the next append: reserves space, writes zeros ahead, and rolls a full segment. A segment is durable
+// before its successor exists, so recovery can tell a torn tail from damage. An append that gets no space changes
+// nothing that readers or recovery see.
 import FileIO
 import Synchronization
 
@@ -8,24 +8,24 @@ import Synchronization
 let segmentBytesMax: UInt64 = 2 * 1024 * 1024 * 1024
 
 extension SegmentedLog {
-    /// What is written ahead at a time, rounding included, at most.
+    /// The most zeros that one append writes ahead, rounding included.
     static let zeros = [UInt8](repeating: 0, count: 64 * 1024)
     private static let pageBytes = 4096
 
-    /// Zeros to write behind a durable append of `count` bytes: none where earlier ones suffice, and none where so few
-    /// appends would fit that writing twice as much costs more than their metadata.
+    /// The number of zeros to write after a durable append of `count` bytes. It is 0 if earlier zeros suffice, or if
+    /// appends are so large that writing the space twice costs more than the metadata updates.
     func zerosAhead(_ writer: WriterState, _ start: Start, adding count: Int) -> Int {
         let end = Int(start.position) + count
         guard options.fillsAhead, end > Int(writer.filledEnd) else { return 0 }
         let step = min(end / 16, Self.zeros.count - Self.pageBytes)
         guard count <= max(step, Self.pageBytes) / 4 else { return 0 }
         let page = Self.pageBytes
-        // Behind reserved space the zeros could meet a full disk.
+        // Beyond the reserved space, the disk may be full.
         let limit = options.reservesSegments ? writer.fileEnd : min(options.segmentBytes, segmentBytesMax)
         return max(min((end + step + page - 1) / page * page, Int(limit)) - end, 0)
     }
 
-    /// Makes sure that the next `count` bytes have space, where segments are reserved.
+    /// Reserves space for the next `count` bytes if `reservesSegments` is set.
     func reserve(_ writer: inout WriterState, _ start: Start, adding count: UInt64) throws(SegmentedLogError) {
         let needed = start.position + count
         guard options.reservesSegments, needed > writer.fileEnd else { return }
@@ -36,12 +36,12 @@ extension SegmentedLog {
     }
 
     /// Stores a batch in the mapped file instead of writing it.
-    /// - Returns: false when that can't be done: it has to be written.
+    /// - Returns: false if the file is not mapped; the caller must then write the batch.
     func store(_ writer: inout WriterState, _ append: BegunAppend, _ batch: FrameBatch) -> Bool {
         guard writer.mapsFile else { return false }
         let (start, count) = (append.start, append.marker.count + batch.byteCount)
         if writer.window?.holds(start.position, count: count) != true {
-            // The old window goes first. What can't be mapped, for whatever reason, is written.
+            // Unmap the old window first. If mapping fails for any reason, fall back to writes.
             writer.window = nil
             writer.window = try? LogWindow(start.file, at: start.position, count: count, fileEnd: writer.fileEnd)
         }
@@ -60,7 +60,7 @@ extension SegmentedLog {
         let limit = min(options.segmentBytes, segmentBytesMax)
         let count = UInt64(batch.byteCount)
         guard let first = batch.headers.first, let last = batch.headers.last else { return }
-        // The index keeps offsets in 32 bits; a gap can take as many at once.
+        // The index keeps offsets in 32 bits, and a single gap frame can use them all.
         let hasRoom = state.withLock { state in
             last.baseOffset - first.baseOffset <= UInt64(UInt32.max)
                 && state.segments[state.segments.count - 1].index.holds(last)
@@ -86,8 +86,7 @@ extension SegmentedLog {
         try roll(&writer, active, file)
     }
 
-    /// Closes the newest segment and begins another one, so that the old one can be deleted while nothing is appended.
-    /// Beside appends, which wait meanwhile.
+    /// Rolls the active segment, so that the records of an idle log can be deleted. Concurrent appends wait.
     /// - Returns: false when the newest segment holds no record; nothing happens then.
     @discardableResult
     public func beginSegment() throws(SegmentedLogError) -> Bool {
@@ -134,7 +133,7 @@ extension SegmentedLog {
         do throws(SegmentedLogError) {
             try Self.writeIndex(segment, fileSystem)
         } catch {
-            // Opening makes it anew; what is left of it has no valid checksum.
+            // Recovery rebuilds the index: a partial file has no valid checksum.
             guard error.cause?.isLackOfSpace == true else { throw error }
         }
     }
@@ -149,7 +148,7 @@ extension SegmentedLog {
         }
     }
 
-    /// Creates a segment whose first frame, a marker, says where it begins; durable with its name on return.
+    /// Creates a segment that begins with a sync marker for `head`. The file and its name are durable on return.
     static func createSegment(
         directory: String, fileSystem: any FileSystem, options: Options, head: LogEnd
     ) throws(SegmentedLogError) -> (segment: Segment, file: any File, writer: WriterState) {
@@ -165,11 +164,11 @@ extension SegmentedLog {
                 return file
             }
         } catch {
-            // Whoever tries again begins anew. To recovery a file that stays looks like an interrupted beginning.
+            // Remove the file so that a retry can create it. Recovery treats a leftover as an interrupted creation.
             guard error.isRepeatable else { throw error }
             try onDisk { () throws(FileIOError) in
                 if try fileSystem.exists(stem + ".log") { try fileSystem.remove(stem + ".log") }
-                // Smaller batches may still go to the old segment: after a power cut the file must not be there again.
+                // Smaller batches may still go to the old segment, so the file must not reappear after a power cut.
                 try fileSystem.syncDirectory(directory)
             }
             throw error

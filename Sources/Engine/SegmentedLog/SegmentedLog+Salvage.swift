@@ -1,13 +1,12 @@
-// What can still be read of a damaged log: every good frame from the first on, up to the first that is bad or missing,
-// copied into a new log. For an operator who has accepted the loss of the rest; nothing does this by itself.
+// Copies the frames of a damaged log into a new log, up to the first bad or missing frame. It runs only when an
+// operator has accepted the loss of the rest.
 public import FileIO
 import Synchronization
 
 extension SegmentedLog {
     /// Copies the good frames at the front of a damaged log.
-    /// - Parameters:
-    ///   - damaged: the folder, which is only read.
-    ///   - directory: the new log's folder; it must be empty or missing.
+    ///
+    /// The folder `damaged` is only read. The new log's `directory` must be empty or missing.
     /// - Returns: the new log, durable.
     public static func salvage(
         _ damaged: String, to directory: String, fileSystem: any FileSystem, options: Options = Options()
@@ -32,7 +31,7 @@ extension SegmentedLog {
         var end = log.state.withLock { $0.end }
         while case .frame(let header) = try scanner.next() {
             if header.kind == .syncMarker {
-                // A segment begins where the one before ended; the very first may begin anywhere behind a snapshot.
+                // A segment must continue its predecessor. The first may begin at any index, after a snapshot.
                 if scanner.framePosition == 0, LogEnd(stated: header) != end {
                     guard end.lastIndex == 0 else { return false }
                     try log.reset(to: header.index, term: header.term, nextOffset: header.baseOffset)

@@ -1,5 +1,5 @@
 // Dropping entries: a suffix that a new leader overruled, a prefix that nobody needs, or everything before a snapshot.
-// Files go one at a time, each with its directory synced, so that a crash in between leaves a log without holes.
+// Files are removed one at a time, each with a directory sync, so that a crash leaves a log without holes.
 import FileIO
 import Synchronization
 
@@ -20,10 +20,10 @@ extension SegmentedLog {
             let target = state.withLock { $0.segmentPosition(index: index) }
             let cut = try findCut(segment: target, index: index)
             try dropSegments(after: target)
-            // Before the file changes, so that a reader who trips over the cut knows why.
+            // Update the state before the file, so that a concurrent read that fails sees the truncation.
             let (stem, file) = state.withLock {
                 $0.cutActive(to: cut.position, end: cut.end)
-                // A marker behind the cut is gone; one more marker than needed does no harm.
+                // The cut may remove sync markers. Assume that it did: an extra marker is harmless.
                 writer = WriterState(
                     end: cut.position, fileEnd: cut.position, markedIndex: $0.active.head.lastIndex)
                 return ($0.active.stem, $0.activeFile)
@@ -37,8 +37,8 @@ extension SegmentedLog {
         }
     }
 
-    /// Runs a change that removes segments, alone, and not beside ``trim(before:)``: the two would leave a hole if the
-    /// power went.
+    /// Runs a change that removes segments. It excludes `trim(before:)`, because a power cut during both could leave a
+    /// hole in the log.
     private func mutateWhole(
         _ body: (inout WriterState) throws(SegmentedLogError) -> Void
     ) throws(SegmentedLogError) {
@@ -66,7 +66,7 @@ extension SegmentedLog {
             path: plan.path, offset: scanner.position)
     }
 
-    /// Removes the segments behind one, newest first, which makes that one active.
+    /// Removes the segments after `target`, newest first. `target` becomes the active segment.
     private func dropSegments(after target: Int) throws(SegmentedLogError) {
         while true {
             let (segment, previous) = state.withLock {
@@ -93,8 +93,9 @@ extension SegmentedLog {
         }
     }
 
-    /// Deletes the segments that hold only entries below `index`. The active segment always stays. Appends go on
-    /// meanwhile: a large file takes the file system tens of milliseconds.
+    /// Deletes the closed segments that hold only entries below `index`.
+    ///
+    /// It does not block appends, because deleting a large file takes tens of milliseconds.
     public func trim(before index: UInt64) throws(SegmentedLogError) {
         try removal.withLock { (_) throws(SegmentedLogError) in
             while true {
@@ -111,15 +112,18 @@ extension SegmentedLog {
         }
     }
 
-    /// What one file of the log holds.
+    /// The offset range and the size of one segment.
     public struct Extent: Hashable, Sendable {
+        /// The offset of the segment's first record.
         public var firstOffset: UInt64
-        /// Behind its last record.
+        /// The offset after the segment's last record.
         public var endOffset: UInt64
+        /// The size of the segment's frames and sync markers.
         public var byteCount: UInt64
-        /// It is the last one, and still grows.
+        /// Whether this is the last segment, which still grows.
         public var isActive: Bool
 
+        /// Creates the description of a segment.
         public init(firstOffset: UInt64, endOffset: UInt64, byteCount: UInt64, isActive: Bool) {
             self.firstOffset = firstOffset
             self.endOffset = endOffset
@@ -127,6 +131,7 @@ extension SegmentedLog {
             self.isActive = isActive
         }
 
+        /// Whether the segment covers at least one offset.
         public var holdsRecords: Bool { endOffset > firstOffset }
     }
 
@@ -142,7 +147,7 @@ extension SegmentedLog {
         }
     }
 
-    /// The first entry of the newest run of segments that hold at least `bytes`: trimming before it leaves that much.
+    /// Returns the index to trim before so that at least `bytes` remain, or the first index if the log is smaller.
     public func index(leaving bytes: UInt64) -> UInt64 {
         state.withLock { state in
             var sum: UInt64 = 0
@@ -154,8 +159,9 @@ extension SegmentedLog {
         }
     }
 
-    /// The first entry of the segment that holds a record offset: trimming before it leaves the record. The first entry
-    /// of all when the offset is gone already.
+    /// Returns the first index of the segment that holds `offset`, so that trimming before it keeps the record.
+    ///
+    /// Returns the log's first index if the offset was trimmed already.
     public func index(holdingOffset offset: UInt64) -> UInt64 {
         state.withLock { $0.segments[$0.segmentPosition(offset: offset)].head.lastIndex + 1 }
     }
@@ -165,10 +171,10 @@ extension SegmentedLog {
         state.withLock { $0.segments.count > 1 && $0.segments[0].end.lastIndex < index }
     }
 
-    /// Empties the log and lets it go on behind a snapshot: the next entry is `index + 1`. Durable on return.
+    /// Empties the log so that it continues after a snapshot, at `index + 1`. The change is durable on return.
     ///
-    /// The snapshot must be durable before. A crash in the middle leaves an older, shorter or empty log: whoever opens
-    /// a log that ends below its snapshot calls this again.
+    /// The snapshot must be durable first. A crash during the reset leaves an older, shorter or empty log. A caller
+    /// that opens a log that ends below its snapshot must reset it again.
     public func reset(to index: UInt64, term: UInt64, nextOffset: UInt64) throws(SegmentedLogError) {
         try mutateWhole { writer throws(SegmentedLogError) in
             try state.withLock { state throws(SegmentedLogError) in try state.checkHealth() }

@@ -5,6 +5,7 @@ public import FileIO
 extension SegmentedLog {
     /// Something that ``verify(directory:fileSystem:options:)`` found.
     public struct Finding: Sendable, Hashable, CustomStringConvertible {
+        /// How serious a finding is.
         public enum Severity: String, Sendable, Hashable {
             /// Durable bytes are not what was written.
             case corruption
@@ -14,34 +15,43 @@ extension SegmentedLog {
             case rebuildable
         }
 
+        /// How serious the problem is.
         public var severity: Severity
+        /// The file that has the problem.
         public var path: String
+        /// The byte position in the file.
         public var offset: UInt64
+        /// The problem, in words.
         public var message: String
 
+        /// The severity, the location and the message in one line.
         public var description: String { "\(severity.rawValue): \(path) at byte \(offset): \(message)" }
     }
 
-    /// What a check of one log found.
+    /// The result of checking one log.
     public struct Verification: Sendable, Hashable {
+        /// The log's folder.
         public var directory: String
+        /// The number of segment files.
         public var segments = 0
+        /// The total size of the scanned segment files.
         public var bytes: UInt64 = 0
-        /// Frames that take an index, as far as the segments' ends are known.
+        /// The number of entries, counted up to the first bad frame of each segment.
         public var entries: UInt64 = 0
+        /// The problems, in segment order.
         public var findings: [Finding] = []
         /// Index of the last entry; nil when that is not known.
         public var lastIndex: UInt64?
         /// Index of the entry before the newest segment.
         public var newestHead: UInt64 = 0
 
-        /// True when the end of an interrupted write is there, which opening cuts off.
+        /// Whether the log ends with a torn write, which recovery cuts off.
         public var isTorn: Bool { findings.contains { $0.severity == .tornTail } }
         /// True when bytes that were durable are not what was written.
         public var isDamaged: Bool { findings.contains { $0.severity == .corruption } }
     }
 
-    /// Folders below the given one are looked at this deep.
+    /// The greatest folder depth that is searched for logs.
     private static let depthMax = 6
 
     /// Checks every log in `directory` and below it; none may be open.
@@ -69,7 +79,7 @@ extension SegmentedLog {
         return found
     }
 
-    /// Nothing but the names says how segments are named, so the naming that fits better is the log's.
+    /// A log does not store its naming, so this tries both and keeps the result with fewer findings.
     private static func verification(
         of directory: String, _ fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> Verification {

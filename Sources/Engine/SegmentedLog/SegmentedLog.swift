@@ -1,6 +1,6 @@
 // One group's log: segments of frames in one directory, the newest open for appending. It is the Raft log, the topic
-// partition's data and the store's write-ahead log at once. It must never change a frame, skip one in an answer, or
-// drop what was durable. One thread writes; any thread may read or sync meanwhile.
+// partition's data and the store's write-ahead log at once. It must never change a frame, skip one in a read, or lose a
+// durable one. One thread writes; any thread may read or sync meanwhile.
 import FileIO
 import Synchronization
 
@@ -13,21 +13,25 @@ public final class SegmentedLog: Sendable {
         public var segmentBytes: UInt64 = 256 * 1024 * 1024
         /// Log bytes per entry of the sparse index.
         public var indexIntervalBytes: Int = 16 * 1024
-        /// Writes zeros behind a durable append now and then, so that the next ones change no metadata of the file.
-        /// They take a sixteenth of what the segment holds, 60 KiB at most, and nothing in a log below a page.
+        /// Whether durable appends sometimes write zeros ahead, so that the next appends change no file metadata.
+        ///
+        /// The zeros take 1/16 of the segment's size, at most 60 KiB, rounded up to a page boundary.
         public var fillsAhead = true
-        /// Reserves a segment's space when it is begun. A full disk is met there only, and by an append that may be
-        /// repeated; appends that need not be durable are stores to memory then. For few logs: each takes a whole
-        /// segment.
+        /// Whether a segment's whole space is reserved when the segment is created.
+        ///
+        /// A full disk then fails only the reservation, and the append can be retried. Appends that need not be durable
+        /// become stores to mapped memory. Use it only with few logs, because each takes a whole segment of disk space.
         public var reservesSegments = false
         /// Largest frame accepted, header included.
         public var frameBytesMax: Int = 64 * 1024 * 1024
+        /// How segment files are named.
         public var naming: Naming = .offset
 
+        /// Creates the default options.
         public init() {}
     }
 
-    /// What a segment's 20-digit name says.
+    /// The meaning of a segment's 20-digit file name.
     public enum Naming: Sendable, Hashable {
         /// The offset of its first record: for topics. A segment without a record is never closed.
         case offset
@@ -35,22 +39,27 @@ public final class SegmentedLog: Sendable {
         case index
     }
 
-    /// What opening found.
+    /// The state of a log when it was opened.
     public struct Recovery: Sendable {
+        /// The index of the oldest entry; `lastIndex + 1` if there is none.
         public internal(set) var firstIndex: UInt64 = 1
-        /// 0, or what ``SegmentedLog/reset(to:term:nextOffset:)`` said, when there are no entries.
+        /// The index of the newest entry; `firstIndex - 1` if there is none.
         public internal(set) var lastIndex: UInt64 = 0
+        /// The term at `lastIndex`.
         public internal(set) var lastTerm: UInt64 = 0
+        /// The offset that the next record gets.
         public internal(set) var nextOffset: UInt64 = 0
-        /// Term of the entry before `firstIndex`, 0 at the beginning of all.
+        /// The term of the entry before `firstIndex`; 0 if the log begins at index 1.
         public internal(set) var previousTerm: UInt64 = 0
         /// The first entry of each term, ascending; the first one may lie in the middle of its term.
         public internal(set) var termStarts: [(index: UInt64, term: UInt64)] = []
         /// Indexes of the membership and prefix-trim frames, ascending.
         public internal(set) var controlFrames: [(index: UInt64, kind: FrameKind)] = []
+        /// The number of segments, including the active one.
         public internal(set) var segmentCount = 0
+        /// The size of all frames and sync markers.
         public internal(set) var byteCount: UInt64 = 0
-        /// What was cut off the end as an interrupted write; nil when the end was whole.
+        /// The torn write that was cut off the end; nil if the end was intact.
         public internal(set) var tornTail: TornTail?
         /// Bytes of an interrupted write that were cut off the end.
         public var tornBytesCut: UInt64 { tornTail?.byteCount ?? 0 }
@@ -58,13 +67,16 @@ public final class SegmentedLog: Sendable {
 
     /// Bytes that opening cut off the end of a log as an interrupted write.
     public struct TornTail: Sendable, Hashable, CustomStringConvertible {
+        /// The segment file that was truncated.
         public var path: String
-        /// Where the log ends now.
+        /// The byte position at which the file was truncated.
         public var offset: UInt64
+        /// The number of bytes cut off, without trailing zeros.
         public var byteCount: UInt64
-        /// What was wrong with the first frame that was cut.
+        /// Why the first removed frame was invalid.
         public var reason: String
 
+        /// The file, size, position and reason in one line.
         public var description: String {
             "\(path): \(byteCount) bytes of an interrupted write were cut off at byte \(offset): \(reason)"
         }
@@ -76,7 +88,7 @@ public final class SegmentedLog: Sendable {
         let stem: String
         /// The log's end where the segment begins.
         var head: LogEnd { index.head }
-        /// The log's end behind its last frame.
+        /// The log's end after the segment's last frame.
         var end: LogEnd
         /// Bytes of frames and markers; zeros written ahead are not counted.
         var byteCount: UInt64
@@ -87,7 +99,7 @@ public final class SegmentedLog: Sendable {
         var holdsRecords: Bool { end.nextOffset > head.nextOffset }
     }
 
-    /// What readers and the writer share.
+    /// The state that readers and the writer share.
     struct State: Sendable {
         /// Ascending and contiguous, never empty; the last one is active.
         var segments: [Segment]
@@ -95,14 +107,14 @@ public final class SegmentedLog: Sendable {
         /// First entry of each term.
         var termStarts: [(index: UInt64, term: UInt64)]
         var durableIndex: UInt64
-        /// Counts suffixes dropped, so that whoever looked before can tell.
+        /// Counts truncations, so that a concurrent read or sync can detect one.
         var truncations: UInt64 = 0
         /// The first failure; final.
         var failure: SegmentedLogError?
 
         var active: Segment { segments[segments.count - 1] }
         var end: LogEnd { segments[segments.count - 1].end }
-        /// Where the next frame goes in the active segment; spares each append a copy of what describes it.
+        /// The file position of the next frame. Unlike `active.byteCount`, it does not copy the `Segment`.
         var endPosition: UInt64 { segments[segments.count - 1].byteCount }
         var firstIndex: UInt64 { segments[0].head.lastIndex + 1 }
 
@@ -115,19 +127,19 @@ public final class SegmentedLog: Sendable {
         }
     }
 
-    /// What only the writer needs.
+    /// The state that only the writer uses.
     struct WriterState: Sendable {
         /// Size of the active file: `byteCount`, and zeros that were reserved or written ahead.
         var fileEnd: UInt64
-        /// Up to here the active file was written before, zeros included: a durable write there changes no metadata.
+        /// The end of the written bytes, zeros included. A durable write below it changes no metadata.
         var filledEnd: UInt64
-        /// The highest index that a marker in the active segment promises.
+        /// The highest index that a sync marker in the active segment covers.
         var markedIndex: UInt64
-        /// The marker at the log's end, if it is not durable. The next durable append writes it once more, in front of
-        /// its frames: a durable write covers its own pages only, and a marker that is missing hides what follows it.
+        /// The sync marker at the log's end, if it is not durable. The next durable append rewrites it, because a
+        /// durable write covers only its own pages, and a lost marker would hide the frames after it.
         var unsyncedMarker: [UInt8] = []
-        /// Appends that need not be durable are stores to the mapped file. No longer once a write was durable: a store
-        /// makes the kernel write all of the (large) folio that holds it, which costs too much at each sync.
+        /// Whether appends are stores to the mapped file. The first durable append turns this off: a store makes the
+        /// kernel write its whole (large) folio, which costs too much at each sync.
         var mapsFile: Bool
         var window: LogWindow?
 
@@ -145,11 +157,12 @@ public final class SegmentedLog: Sendable {
     public var path: String { directory }
     let fileSystem: any FileSystem
     let options: Options
+    /// The state of the log when it was opened.
     public let recovery: Recovery
     let state: Mutex<State>
     /// Held during each change, so that a second writer waits instead of tearing the log.
     let writer: Mutex<WriterState>
-    /// Held while segments go; after `writer`, where both are held.
+    /// Held while segments are removed. Lock order: `writer` first.
     let removal = Mutex(())
 
     init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog) {
@@ -163,18 +176,20 @@ public final class SegmentedLog: Sendable {
 
     /// Index of the oldest entry; one above ``lastIndex`` when there is none.
     public var firstIndex: UInt64 { state.withLock { $0.firstIndex } }
+    /// The index of the newest entry; `firstIndex - 1` if there is none.
     public var lastIndex: UInt64 { state.withLock { $0.end.lastIndex } }
+    /// The term at `lastIndex`.
     public var lastTerm: UInt64 { state.withLock { $0.end.lastTerm } }
     /// The offset that the next record gets.
     public var nextOffset: UInt64 { state.withLock { $0.end.nextOffset } }
     /// Offset of the oldest record still held.
     public var firstOffset: UInt64 { state.withLock { $0.segments[0].head.nextOffset } }
-    /// Everything up to here survives a power cut.
+    /// The index up to which all entries survive a power cut.
     public var durableIndex: UInt64 { state.withLock { $0.durableIndex } }
-    /// Bytes of all segments, markers included, zeros written ahead not.
+    /// The size of all frames and sync markers, without the zeros written ahead.
     public var byteCount: UInt64 { state.withLock { $0.segments.reduce(0) { $0 + $1.byteCount } } }
 
-    /// What is durable, as ``HardStateRecord/floor`` keeps it.
+    /// The end of the log's durable part, for ``HardStateRecord/floor``.
     public var durableEnd: LogFloor {
         state.withLock {
             LogFloor(
@@ -184,7 +199,7 @@ public final class SegmentedLog: Sendable {
     /// Index of the entry before the newest segment: everything up to it is durable.
     public var sealedIndex: UInt64 { state.withLock { $0.active.head.lastIndex } }
 
-    /// What stays durable when the entries from `index` on are dropped.
+    /// Returns the floor that remains valid after the entries from `index` on are dropped.
     public func durableEnd(truncatingFrom index: UInt64) -> LogFloor {
         state.withLock { state in
             guard index > state.firstIndex, index <= state.end.lastIndex else {
@@ -200,7 +215,7 @@ public final class SegmentedLog: Sendable {
         }
     }
 
-    /// Term of an entry, also of the one just before ``firstIndex``; nil outside of that.
+    /// Returns the term at an index from `firstIndex - 1` to `lastIndex`, or nil for any other index.
     /// - Complexity: O(log terms), from memory.
     public func term(at index: UInt64) -> UInt64? {
         state.withLock { $0.term(at: index) }
@@ -211,7 +226,7 @@ public final class SegmentedLog: Sendable {
         state.withLock { if $0.failure == nil { $0.failure = failure } }
     }
 
-    /// Runs a change of the log, alone.
+    /// Runs a change under the writer lock. Corruption, or a disk error that can't be retried, poisons the log.
     func mutate<Result: Sendable>(
         _ body: (inout WriterState) throws(SegmentedLogError) -> Result
     ) throws(SegmentedLogError) -> Result {

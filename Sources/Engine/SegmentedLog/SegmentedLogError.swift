@@ -3,6 +3,7 @@ public import FileIO
 
 /// A failed operation on a log or on a hard state file.
 public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConvertible {
+    /// The kinds of failure.
     public enum Code: Sendable, Hashable {
         /// Bytes that were durable are not what was written. Never repaired by guessing.
         case corruption
@@ -19,25 +20,29 @@ public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConverti
         case outOfRange
         /// Written by a newer version, or opened with other options than it was made with.
         case unsupported
-        /// An earlier write or sync failed, so nothing is known about the file any more.
+        /// An earlier write or sync failed, so the file's content is unknown.
         case poisoned
-        /// The disk refused; see `cause`.
+        /// An I/O call failed; see `cause`.
         case disk
     }
 
-    /// Files are gone, cut, replaced or altered; nothing that the disk said.
+    /// Whether files are missing, truncated, replaced or altered, as opposed to an I/O error.
     public var isDamage: Bool { code == .corruption || code == .incomplete }
 
+    /// The kind of failure.
     public var code: Code
+    /// The problem and its remedy, in words. May be empty if there is a `cause`.
     public var message: String
     /// The file, empty when the error is about bytes in memory.
     public var path: String
     /// Position in the file or in the bytes given.
     public var offset: UInt64?
+    /// The underlying I/O error, if any.
     public var cause: FileIOError?
-    /// The disk is full, and nothing was changed: the call may be made again.
+    /// Whether the call can be retried: the disk was full, and nothing was changed.
     public internal(set) var isRepeatable = false
 
+    /// Creates an error that is not repeatable.
     public init(_ code: Code, _ message: String, path: String = "", offset: UInt64? = nil, cause: FileIOError? = nil) {
         self.code = code
         self.message = message
@@ -46,6 +51,7 @@ public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConverti
         self.cause = cause
     }
 
+    /// The message with its cause or its location.
     public var description: String {
         if let cause { return message.isEmpty ? cause.description : "\(message): \(cause)" }
         var place = path
@@ -63,7 +69,7 @@ func onDisk<Result>(_ operation: () throws(FileIOError) -> Result) throws(Segmen
     }
 }
 
-/// Runs what makes room for a write, before anything is written: a lack of space there can be met again and again.
+/// Runs an operation that makes room before a write. If the disk is full, the error is repeatable.
 func makingRoom<Result>(_ operation: () throws(FileIOError) -> Result) throws(SegmentedLogError) -> Result {
     do throws(SegmentedLogError) {
         return try onDisk(operation)
@@ -75,6 +81,6 @@ func makingRoom<Result>(_ operation: () throws(FileIOError) -> Result) throws(Se
 }
 
 extension FileIOError {
-    /// A sync that finds no space may have lost what was written before.
+    /// Excludes syncs: a sync that runs out of space may have lost earlier writes.
     var isLackOfSpace: Bool { reason == .noSpace && operation != .sync && operation != .syncDirectory }
 }

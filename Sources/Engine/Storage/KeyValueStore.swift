@@ -1,35 +1,40 @@
 // What a key-value state machine needs from a storage engine, and nothing about how the engine does it. The log that
 // feeds it is elsewhere (the Raft log is the write-ahead log), so the store never syncs on apply.
 
-/// A place in the replicated log.
+/// The position of an entry in the replicated log.
 public struct LogPosition: Hashable, Sendable {
+    /// The entry's index; the first entry has index 1.
     public var index: UInt64
+    /// The Raft term in which the entry was created.
     public var term: UInt64
 
+    /// Creates a position from an index and a term.
     public init(index: UInt64, term: UInt64) {
         self.index = index
         self.term = term
     }
 
-    /// Before the first entry.
+    /// The position before the first entry.
     public static let zero = LogPosition(index: 0, term: 0)
 }
 
 /// One key with its value.
 public typealias KeyValue = (key: [UInt8], value: [UInt8])
 
-/// What ``KeyValueStore/export(to:)`` has made.
+/// The result of ``KeyValueStore/export(to:)``.
 public struct StoreExport: Hashable, Sendable {
     /// A file whose checksum is known without reading it.
     public struct File: Hashable, Sendable {
+        /// The file's name in the exported folder.
         public var name: String
+        /// The file's size in bytes.
         public var byteCount: UInt64
         /// CRC-32C of the whole file.
         public var checksum: UInt32
     }
-    /// The newest log entry that it covers.
+    /// The newest log entry that the export covers.
     public var position: LogPosition
-    /// Not all files; the folder says which there are.
+    /// The files whose checksums are known. The folder may contain more files.
     public var knownFiles: [File]
 }
 
@@ -68,40 +73,44 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// True when memory fills faster than it is written out: the owner should slow its writers down.
     var needsBackpressure: Bool { get }
 
-    /// What its memory is used for at the moment. Any thread.
+    /// The store's current memory use. Any thread may read it.
     var memory: StoreMemory { get }
 
-    /// Its files, its background work and its cache, in numbers. Any thread.
+    /// Statistics of files, maintenance and cache. Any thread may read them.
     var activity: StoreActivity { get }
 
-    /// How long the owner should hold its writers back after applying a batch of this many bytes; 0 as long as the
-    /// background work keeps up.
+    /// Returns how long to throttle writers after applying a batch of `bytes` bytes; 0 while maintenance keeps up.
     func writeDelayNanoseconds(bytes: Int) -> UInt64
 
     /// Writes everything applied so far to files; durable on return.
     func flush() throws(StorageError)
 
-    /// Makes `target`, a folder on the same file system that does not exist yet, a store of the same engine with the
-    /// content of this moment; durable on return. Costs little more than a flush: files that no longer change are
-    /// linked.
+    /// Creates a copy of the current store at `target`, durable on return.
+    ///
+    /// `target` must be on the same file system and must not exist. Immutable files are hard-linked, so an export costs
+    /// little more than a flush.
     func export(to target: String) throws(StorageError) -> StoreExport
 
-    /// Does one unit of background work. Call it from a background thread (or from the simulator) until it answers
-    /// false: nothing left to do.
+    /// Runs one step of background maintenance; returns false if there was nothing to do.
+    ///
+    /// Call it from a background thread or the simulator until it returns false.
     func performMaintenance() throws(StorageError) -> Bool
 
-    /// Whether rewriting of files that are already written should wait, for whoever needs the disk more at the moment.
-    /// It goes on all the same where writers would be slowed down by it. Any thread; returns at once.
+    /// Postpones or resumes compaction, to leave the disk to more urgent I/O.
+    ///
+    /// Compaction still runs if postponing it would throttle writers. Any thread may call this; it returns at once.
     func putOffCompaction(_ isPutOff: Bool)
 
     /// A hash of all live keys and values in key order: equal on replicas that applied the same entries, whatever
     /// their files look like. Reads everything.
     func stateHash() throws(StorageError) -> UInt64
 
-    /// Pins what is applied now, for the thread that applies: whole entries are in it. Quick; the hash log copies its
-    /// index.
+    /// Returns a snapshot of the applied state.
+    ///
+    /// Call it on the thread that applies, so that it contains whole entries. It is cheap, except that the hash log
+    /// copies its index.
     func storeSnapshot() -> any StoreSnapshot
 
-    /// Lets go of the folder without writing anything. Nothing may be called after it.
+    /// Releases the folder without writing anything. No other call may follow.
     func close()
 }

@@ -1,24 +1,29 @@
-// The switch between the storage engines: which one, and how each is set up. Chosen once when a store is opened;
-// nothing behind the KeyValueStore protocol may ask which engine it is.
+// Selects and configures the storage engine, once, when a store is opened. Users of the KeyValueStore protocol must not
+// depend on the choice.
 public import FileIO
 
 /// A storage engine by the name that users type.
 public enum StorageEngineKind: String, CaseIterable, Sendable, Hashable {
+    /// The log-structured merge tree, ``LSMStore``.
     case lsm
+    /// The Bitcask-style hash log, ``HashLogStore``.
     case hashlog
 }
 
 /// How each engine is set up; only the chosen one's part is read.
 public struct StoreOptions: Sendable, Hashable {
+    /// The options of the LSM engine.
     public var lsm = LSMOptions()
+    /// The options of the hash log engine.
     public var hashLog = HashLogOptions()
 
+    /// Creates the default options for both engines.
     public init() {}
 }
 
 /// Opens or creates a store of the given kind in `directory`.
-/// - Throws: ``StorageError/missingFile(path:)`` when another engine wrote the folder, and what the engine's own `open`
-///   throws.
+/// - Throws: ``StorageError/missingFile(path:)`` if another engine wrote the folder, or any error of the engine's
+///   `open`.
 public func openStore(
     kind: StorageEngineKind, directory: String, fileSystem: any FileSystem, options: StoreOptions = StoreOptions()
 ) throws(StorageError) -> any KeyValueStore {

@@ -14,9 +14,11 @@ public enum StorageError: Error, Hashable, Sendable {
     case missingFile(path: String)
     /// The folder was written by another version of Strata.
     case unsupportedVersion(path: String, found: UInt32, supported: UInt32)
+    /// A key exceeds ``StorageLimits/keyBytesMax``.
     case keyTooLong(bytes: Int)
+    /// A value exceeds ``StorageLimits/valueBytesMax``.
     case valueTooLong(bytes: Int)
-    /// The bytes are not a write batch.
+    /// The write batch is malformed or too large.
     case invalidBatch(String)
     /// A log entry was applied again or out of order.
     case staleEntry(index: UInt64, applied: UInt64)
@@ -24,12 +26,14 @@ public enum StorageError: Error, Hashable, Sendable {
     case readOnly(String)
     /// The allocator has no memory left.
     case outOfMemory(String)
-    /// The store has given out all its numbers, so that nothing more can be applied to it. No store comes to that by
-    /// counting; one that was sent by a peer may say so.
+    /// The store has run out of sequence or file numbers and can't apply more entries.
+    ///
+    /// Normal use never gets there, but a store received from a peer may claim such numbers.
     case exhausted(String)
 }
 
 extension StorageError: CustomStringConvertible {
+    /// A message that says what happened and, where possible, how to recover.
     public var description: String {
         switch self {
         case .io(let error): error.description
@@ -66,8 +70,8 @@ func disk<Result: ~Copyable>(
 }
 
 extension StorageError {
-    /// What every later write is told after this error has ended writing: a file that can't be read stays the store's
-    /// own trouble, a write that failed leaves the disk's content unknown.
+    /// The error that later writes get after this one has stopped writing. Read errors stay as they are, because they
+    /// affect only this store. Others become `readOnly`, because the disk's content is unknown.
     var ofLaterWrites: StorageError {
         switch self {
         case .corruption, .missingFile, .readOnly: self
@@ -107,10 +111,12 @@ func onLog<Result>(_ call: () throws(SegmentedLogError) -> Result) throws(Storag
 
 /// Bounds of keys and values.
 public enum StorageLimits {
+    /// The maximum key size: 64 KiB.
     public static let keyBytesMax = 64 * 1024
+    /// The maximum value size: 64 MiB.
     public static let valueBytesMax = 64 * 1024 * 1024
-    /// Operations in one batch; the count field is 32 bits, half of it is more than anybody can send.
+    /// The exclusive limit of operations in one batch: half the range of the 32-bit count field.
     public static let batchOperationsMax = 1 << 31
-    /// Numbers of files, entries and bytes that no store reaches by counting: read from a file they are damage.
+    /// No store reaches this number of files, entries or bytes. A stored value this large means corruption.
     static let countMax: UInt64 = 1 << 62
 }

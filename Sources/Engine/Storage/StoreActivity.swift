@@ -1,18 +1,20 @@
-// What a store's files hold, what its background work is behind with, and how often its cache helped: for `/metrics`.
+// A store's file sizes, compaction debt and cache statistics, for `/metrics`.
 internal import Synchronization
 
 /// A store's files and cache at one moment.
 public struct StoreActivity: Sendable, Hashable {
     /// Bytes of the files.
     public var fileBytes: UInt64 = 0
-    /// Bytes that the background work still has to rewrite: above the level where they belong, or dead in a hash log.
+    /// Bytes that wait for compaction in an LSM store, or dead bytes in the sealed files of a hash log.
     public var compactionDebtBytes: UInt64 = 0
-    /// Blocks that readers found in the cache, and that they read from files, since the store was opened.
+    /// The number of blocks found in the cache since the store was opened.
     public var cacheHits: UInt64 = 0
+    /// The number of blocks read from files after a cache miss since the store was opened.
     public var cacheMisses: UInt64 = 0
 }
 
 extension LSMStore {
+    /// The current table sizes, compaction debt and block cache statistics.
     public var activity: StoreActivity {
         let version = currentSuperVersion().version
         return StoreActivity(
@@ -22,6 +24,7 @@ extension LSMStore {
 }
 
 extension HashLogStore {
+    /// The current file sizes and dead bytes. The hash log has no cache.
     public var activity: StoreActivity {
         state.withLock { state in
             var activity = StoreActivity()

@@ -1,29 +1,31 @@
-// What a store's memory is used for, against its budget: for `/metrics` and for whoever sizes a machine.
+// A store's memory use and budget, for `/metrics` and for sizing machines.
 internal import Synchronization
 
 /// A store's memory at one moment, in bytes.
 public struct StoreMemory: Sendable, Hashable {
-    /// What everything below may take together; nil for an engine without a budget: its index grows with the keys.
+    /// The total memory budget; nil for the hash log, whose index grows with the number of keys.
     public var budgetBytes: Int?
     /// Filled parts of memtables and their hash indexes, or the index of all keys.
     public var tableBytes = 0
     /// Cached blocks with their slots.
     public var cacheBytes = 0
-    /// What the cache may take.
+    /// The block cache's capacity.
     public var cacheCapacityBytes = 0
     /// Indexes and filters of open tables.
     public var pinnedBytes = 0
-    /// What waits to be written to files.
+    /// The capacity of the hash log's write buffer.
     public var bufferBytes = 0
 
+    /// The sum of table, cache, pinned and buffer bytes.
     public var usedBytes: Int { tableBytes + cacheBytes + pinnedBytes + bufferBytes }
 }
 
 extension LSMStore {
+    /// The current memory use of memtables, block cache, indexes and filters.
     public var memory: StoreMemory {
         let view = currentSuperVersion()
         let sealed = view.sealed.reduce(0) { $0 + $1.table.list.usedBytes + $1.table.indexBytes }
-        // The active memtable's index may grow meanwhile: it is reckoned with as pacing does.
+        // The active memtable's index may be growing, so use the same estimate as pacing.
         let active = view.active.list.usedBytes + memtableIndexBytes.load(ordering: .relaxed)
         return StoreMemory(
             budgetBytes: options.memoryBudgetBytes, tableBytes: sealed + active, cacheBytes: cache.usedBytes,
@@ -32,6 +34,7 @@ extension LSMStore {
 }
 
 extension HashLogStore {
+    /// The current memory use of the key index and the write buffer.
     public var memory: StoreMemory {
         state.withLock { StoreMemory(tableBytes: $0.index.memoryBytes, bufferBytes: $0.buffer.capacity) }
     }

@@ -1,18 +1,17 @@
-// A store as it was at one moment, for work that takes longer than the moment: comparing replicas. It must never hold
-// up whoever writes, and nothing that is written later may show in it.
+// Snapshots serve long reads, such as comparing replicas. Reading one must never block writers or show later writes.
 
-/// A moment of a store; see ``KeyValueStore/storeSnapshot()``.
+/// A consistent, read-only view of a store, from ``KeyValueStore/storeSnapshot()``.
 public protocol StoreSnapshot: Sendable {
-    /// Hashes everything that was there, in key order. Reads everything; blocks on the disk.
+    /// Hashes all keys and values in key order. Reads the whole snapshot and blocks on the disk.
     /// - Parameters:
     ///   - prefix: keys that begin with it go into a hash of their own.
-    ///   - isCancelled: asked now and then; true ends the work.
-    /// - Returns: nil when the work was cancelled.
+    ///   - isCancelled: polled periodically; returning true stops the hashing.
+    /// - Returns: nil if cancelled.
     func hash(apart prefix: [UInt8], unless isCancelled: () -> Bool) throws(StorageError) -> StoreHash?
 }
 
 extension StoreSnapshot {
-    /// Hashes everything that was there, however long it takes.
+    /// Hashes all keys and values, without cancellation. Keys that begin with `prefix` are hashed separately.
     public func hash(apart prefix: [UInt8]) throws(StorageError) -> StoreHash {
         guard let hash = try hash(apart: prefix, unless: { false }) else {
             preconditionFailure("what is never cancelled ends with a hash")
@@ -20,19 +19,20 @@ extension StoreSnapshot {
         return hash
     }
 
-    /// Entries between two looks at whether the work is still wanted.
+    /// The number of entries between two cancellation checks.
     static var entriesPerLook: UInt64 { 1024 }
 }
 
-/// What replicas compare: equal when they hold the same keys and values, whatever engine and files they have.
+/// A digest for comparing replicas. It depends only on keys and values, not on the engine or its files.
 public struct StoreHash: Hashable, Sendable {
-    /// Over the keys without the prefix.
+    /// The hash of the entries whose keys do not begin with the prefix.
     public var keys: UInt64 = 0
-    /// Over the keys with the prefix.
+    /// The hash of the entries whose keys begin with the prefix.
     public var apart: UInt64 = 0
-    /// Keys without the prefix.
+    /// The number of keys that do not begin with the prefix.
     public var count: UInt64 = 0
 
+    /// Creates the digest of an empty store.
     public init() {}
 
     mutating func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, apart prefix: [UInt8]) {

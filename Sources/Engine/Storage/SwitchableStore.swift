@@ -1,8 +1,10 @@
-// A store whose files can be replaced by others while it is in use: what a received snapshot needs. Whoever holds it
-// never notices more than that the state has jumped. Readers that are at work in that moment finish on the old files.
+// Installing a received snapshot replaces a store while it is in use. Callers only see the state jump forward. Running
+// reads finish on the old files.
 internal import Synchronization
 
-/// Passes every call to the store of the moment. Costs one uncontended lock and one reference count a call.
+/// A store that forwards every call to a replaceable inner store.
+///
+/// Each call costs one uncontended lock and one retain.
 public final class SwitchableStore: KeyValueStore {
     private struct State: Sendable {
         var current: any KeyValueStore
@@ -10,15 +12,17 @@ public final class SwitchableStore: KeyValueStore {
     }
     private let state: Mutex<State>
 
+    /// Creates a wrapper that initially forwards to `store`.
     public init(_ store: any KeyValueStore) {
         state = Mutex(State(current: store))
     }
 
-    /// The store of the moment.
+    /// The store that currently receives the calls.
     public var current: any KeyValueStore { state.withLock { $0.current } }
 
-    /// Closes the store and goes on with the one that `open` makes. Until `open` returns reads are answered from the
-    /// old state. When it throws the store stays closed: reads go on, writes fail.
+    /// Closes the current store and continues with the one that `open` returns.
+    ///
+    /// Until then, reads see the old state. If `open` throws, the old store stays closed: reads work, writes fail.
     public func replace(_ open: () throws(StorageError) -> any KeyValueStore) throws(StorageError) {
         let old = state.withLock { state in
             state.isSwitching = true
@@ -29,34 +33,48 @@ public final class SwitchableStore: KeyValueStore {
         state.withLock { $0 = State(current: new) }
     }
 
+    /// Applies one log entry and returns the sequence of its first operation.
     public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
         try current.apply(batch, at: position)
     }
 
+    /// Whether the current store applies entries without disk access.
     public var appliesInMemory: Bool { current.appliesInMemory }
 
+    /// Returns the newest value of `key`, or nil if there is none.
     public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? { try current.get(key) }
 
+    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
     public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? { try current.get(key) }
 
+    /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
     public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
         try current.scan(from: from, to: to, limit: limit)
     }
 
+    /// The newest applied log entry.
     public var applied: LogPosition { current.applied }
+    /// The newest log entry that the current store's files cover.
     public var flushed: LogPosition { current.flushed }
+    /// The sequence of the newest applied operation, or 0 if there is none.
     public var lastSequence: UInt64 { current.lastSequence }
+    /// Whether writers should wait for maintenance to catch up.
     public var needsBackpressure: Bool { current.needsBackpressure }
+    /// The current store's memory use.
     public var memory: StoreMemory { current.memory }
+    /// The current store's file, compaction and cache statistics.
     public var activity: StoreActivity { current.activity }
 
+    /// Returns how long to throttle writers after applying a batch of `bytes` bytes.
     public func writeDelayNanoseconds(bytes: Int) -> UInt64 { current.writeDelayNanoseconds(bytes: bytes) }
 
+    /// Makes all applied entries durable.
     public func flush() throws(StorageError) { try current.flush() }
 
+    /// Creates a durable copy of the current store at `target`.
     public func export(to target: String) throws(StorageError) -> StoreExport { try current.export(to: target) }
 
-    /// A store that was closed under its maintenance has no work left.
+    /// Runs one maintenance step. Returns false if there was none, or if it failed while the store was replaced.
     public func performMaintenance() throws(StorageError) -> Bool {
         let store = current
         do throws(StorageError) {
@@ -68,11 +86,15 @@ public final class SwitchableStore: KeyValueStore {
         }
     }
 
+    /// Postpones or resumes the current store's compaction. A replacement does not inherit the setting.
     public func putOffCompaction(_ isPutOff: Bool) { current.putOffCompaction(isPutOff) }
 
+    /// Returns a hash of all live keys and values in key order. Reads the whole store.
     public func stateHash() throws(StorageError) -> UInt64 { try current.stateHash() }
 
+    /// Returns a snapshot of the current store's applied state.
     public func storeSnapshot() -> any StoreSnapshot { current.storeSnapshot() }
 
+    /// Closes the current store without flushing.
     public func close() { current.close() }
 }

@@ -1,30 +1,35 @@
-// What measures: a counter, a gauge and a histogram, each a handful of atomics that any thread may touch without a
-// lock. They are made once, by a registry, and kept; nothing is looked up by name on a hot path.
+// Counter, gauge and histogram. Each consists of atomics that any thread may update without a lock. Callers get them
+// once from a registry and keep them, so hot paths never look up a name.
 import Synchronization
 
 /// A number that only grows.
 public final class Counter: Sendable {
     private let count = Atomic<UInt64>(0)
 
+    /// Creates an unregistered counter at zero.
     public init() {}
 
+    /// Adds `amount` atomically, wrapping on overflow.
     public func increment(by amount: UInt64 = 1) {
         count.wrappingAdd(amount, ordering: .relaxed)
     }
 
+    /// The current count.
     public var value: UInt64 { count.load(ordering: .relaxed) }
 }
 
-/// A number that goes both ways.
+/// A number that can rise and fall.
 public final class Gauge: Sendable {
     private let bits = Atomic<UInt64>(0)
 
     init() {}
 
+    /// Replaces the value.
     public func set(_ value: Double) {
         bits.store(value.bitPattern, ordering: .relaxed)
     }
 
+    /// Adds `amount`, which may be negative, atomically.
     public func add(_ amount: Double) {
         var old = bits.load(ordering: .relaxed)
         while true {
@@ -35,6 +40,7 @@ public final class Gauge: Sendable {
         }
     }
 
+    /// The current value.
     public var value: Double { Double(bitPattern: bits.load(ordering: .relaxed)) }
 }
 
@@ -49,6 +55,7 @@ public final class Histogram: Sendable {
     private let buckets: [Counter]
     private let sum = Counter()
 
+    /// Creates an empty, unregistered histogram.
     public init() {
         buckets = (0...Self.bounds.count).map { _ in Counter() }
     }
@@ -65,7 +72,7 @@ public final class Histogram: Sendable {
         sum.increment(by: nanoseconds)
     }
 
-    /// Counts up to and including each bound, then all.
+    /// The number of durations at or below each bound, followed by the total count.
     public var cumulative: [UInt64] {
         var total: UInt64 = 0
         return buckets.map { bucket in

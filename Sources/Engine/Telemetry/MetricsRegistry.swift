@@ -33,9 +33,12 @@ public final class MetricsRegistry: Sendable {
 
     private let content = Mutex(Content())
 
+    /// Creates an empty registry.
     public init() {}
 
-    /// - Parameter name: ends in `_total`, with a base unit before it where there is one (`_bytes_total`).
+    /// Returns the counter with this name and these labels, registering it if needed.
+    ///
+    /// `name` ends in `_total`, after the base unit if there is one (`_bytes_total`).
     public func counter(_ name: String, help: String, labels: [PrometheusText.Label] = []) -> Counter {
         guard case .counter(let counter) = instrument(name, help, labels, { .counter(Counter()) }) else {
             preconditionFailure("metric \(name) is registered as another kind")
@@ -43,6 +46,7 @@ public final class MetricsRegistry: Sendable {
         return counter
     }
 
+    /// Returns the gauge with this name and these labels, registering it if needed.
     public func gauge(_ name: String, help: String, labels: [PrometheusText.Label] = []) -> Gauge {
         guard case .gauge(let gauge) = instrument(name, help, labels, { .gauge(Gauge()) }) else {
             preconditionFailure("metric \(name) is registered as another kind")
@@ -50,7 +54,7 @@ public final class MetricsRegistry: Sendable {
         return gauge
     }
 
-    /// - Parameter name: ends in `_seconds`.
+    /// Returns the histogram with this name and these labels, registering it if needed. `name` ends in `_seconds`.
     public func histogram(_ name: String, help: String, labels: [PrometheusText.Label] = []) -> Histogram {
         guard case .histogram(let histogram) = instrument(name, help, labels, { .histogram(Histogram()) }) else {
             preconditionFailure("metric \(name) is registered as another kind")
@@ -58,7 +62,7 @@ public final class MetricsRegistry: Sendable {
         return histogram
     }
 
-    /// Adds families that are computed when they are asked for.
+    /// Registers a closure that writes further metric families on every exposition.
     public func collect(_ body: @escaping @Sendable (inout PrometheusText) -> Void) {
         content.withLock { $0.collectors.append(body) }
     }

@@ -1,11 +1,11 @@
-// The `process_*` family that Prometheus' client libraries of every language share, so that dashboards made for any
-// program show this one too. Read from /proc when somebody asks; what the system does not say is left out.
+// The standard `process_*` metrics of Prometheus client libraries, so that generic dashboards work. They are read from
+// /proc on each scrape; unavailable values are omitted.
 import Foundation
 import Synchronization
 
-/// A process's own use of its machine, as the kernel counts it.
+/// The process's resource use, as the kernel reports it.
 public enum ProcessMetrics {
-    /// Appends the family.
+    /// Appends the `process_*` metrics to `text`.
     /// - Complexity: O(open files).
     public static func write(to text: inout PrometheusText) {
         func write(_ name: String, _ kind: PrometheusText.Kind, _ help: String, _ value: Double?) {
@@ -37,7 +37,7 @@ public enum ProcessMetrics {
             guard let line = ProcessMetrics.read("/proc/self/stat"), let end = line.lastIndex(of: ")") else {
                 return nil
             }
-            // The name before may hold blanks; the third field is the first behind it.
+            // The command name may contain spaces, so parsing starts after it, at field 3.
             let fields = line[line.index(after: end)...].split(separator: " ").map { Double($0) ?? 0 }
             guard fields.count > 21 else { return nil }
             func field(_ number: Int) -> Double { fields[number - 3] }
@@ -61,7 +61,7 @@ public enum ProcessMetrics {
         defer { closedir(folder) }
         var count = 0
         while readdir(folder) != nil { count += 1 }
-        // Without `.`, `..` and the folder's own.
+        // Excludes `.`, `..` and the descriptor of this listing.
         return Double(max(0, count - 3))
     }
 

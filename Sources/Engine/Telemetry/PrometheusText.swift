@@ -3,17 +3,21 @@
 
 /// Builds one exposition text.
 public struct PrometheusText: Sendable {
+    /// The type of a metric family.
     public enum Kind: String, Sendable {
+        /// A Prometheus metric type, as written in the TYPE line.
         case gauge, counter, histogram, summary
     }
 
     /// A label and its value; values may hold anything, names are `[a-zA-Z_][a-zA-Z0-9_]*`.
     public typealias Label = (name: String, value: String)
 
+    /// The text written so far.
     public private(set) var text = ""
     /// Families begun so far; a text has tens of them, so a list is enough.
     private var families: [String] = []
 
+    /// Creates an empty text.
     public init() {}
 
     /// Begins a family; its samples must follow before the next one begins. HELP and TYPE are written the first time
@@ -24,11 +28,12 @@ public struct PrometheusText: Sendable {
         text += "# HELP \(name) \(Self.escaped(help, quotes: false))\n# TYPE \(name) \(kind.rawValue)\n"
     }
 
+    /// Appends one sample, escaping its label values.
     public mutating func sample(_ name: String, _ labels: [Label] = [], _ value: Double) {
         sample(name, rendered: Self.rendered(labels), value)
     }
 
-    /// A sample whose labels were rendered before, as hot paths do.
+    /// Appends one sample whose labels are already rendered, for hot paths.
     public mutating func sample(_ name: String, rendered labels: String, _ value: Double) {
         text += name
         text += labels
@@ -37,8 +42,9 @@ public struct PrometheusText: Sendable {
         text += "\n"
     }
 
-    /// The samples of one histogram.
-    /// - Parameter buckets: upper bounds in seconds, ascending, each with the number of values up to it.
+    /// Appends the bucket, sum and count samples of one histogram.
+    ///
+    /// `buckets` lists ascending upper bounds in seconds, each with its cumulative count.
     public mutating func histogram(
         _ name: String, _ labels: [Label], buckets: some Sequence<(seconds: Double, count: UInt64)>, count: UInt64,
         sum: Double
@@ -51,14 +57,14 @@ public struct PrometheusText: Sendable {
         sample(name + "_count", labels, Double(count))
     }
 
-    /// The samples of an instrument.
+    /// Appends the current samples of a ``Histogram``.
     public mutating func histogram(_ name: String, _ labels: [Label], _ histogram: Histogram) {
         let cumulative = histogram.cumulative
         let buckets = zip(Histogram.bounds, cumulative).map { (seconds: Double($0) / 1e9, count: $1) }
         self.histogram(name, labels, buckets: buckets, count: cumulative.last ?? 0, sum: histogram.sumSeconds)
     }
 
-    /// `{a="b",c="d"}`, or nothing.
+    /// Formats labels as `{a="b",c="d"}`; returns an empty string if there are none.
     public static func rendered(_ labels: [Label]) -> String {
         guard !labels.isEmpty else { return "" }
         return "{" + labels.map { "\($0.name)=\"\(escaped($0.value, quotes: true))\"" }.joined(separator: ",") + "}"

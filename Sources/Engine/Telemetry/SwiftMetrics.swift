@@ -1,21 +1,24 @@
 // The registry as a backend of swift-metrics, so that the metrics of libraries (the HTTP server's) appear beside our
-// own. Names lose what Prometheus does not allow; counters get `_total`, timers `_seconds`.
+// own. Invalid characters in names become `_`; counters get the suffix `_total`, timers `_seconds`.
 public import CoreMetrics
 
 /// Hands swift-metrics' instruments out of a ``MetricsRegistry``. Bootstrap once, before any library makes a metric.
 public struct RegistryMetricsFactory: MetricsFactory {
     private let registry: MetricsRegistry
 
+    /// Creates a factory that registers its instruments in `registry`.
     public init(registry: MetricsRegistry) {
         self.registry = registry
     }
 
+    /// Returns a counter whose name ends in `_total`. It ignores resets and negative increments.
     public func makeCounter(label: String, dimensions: [(String, String)]) -> any CounterHandler {
         CounterAdapter(
             counter: registry.counter(
                 Self.name(label, suffix: "_total"), help: "Counted by a library.", labels: Self.labels(dimensions)))
     }
 
+    /// Returns a gauge that keeps the last recorded value; `aggregate` is ignored.
     public func makeRecorder(
         label: String, dimensions: [(String, String)], aggregate: Bool
     ) -> any RecorderHandler {
@@ -23,20 +26,26 @@ public struct RegistryMetricsFactory: MetricsFactory {
             gauge: registry.gauge(Self.name(label), help: "Recorded by a library.", labels: Self.labels(dimensions)))
     }
 
+    /// Returns a meter that is exported as a gauge.
     public func makeMeter(label: String, dimensions: [(String, String)]) -> any MeterHandler {
         GaugeAdapter(
             gauge: registry.gauge(Self.name(label), help: "Measured by a library.", labels: Self.labels(dimensions)))
     }
 
+    /// Returns a timer that is exported as a histogram whose name ends in `_seconds`.
     public func makeTimer(label: String, dimensions: [(String, String)]) -> any TimerHandler {
         TimerAdapter(
             histogram: registry.histogram(
                 Self.name(label, suffix: "_seconds"), help: "Timed by a library.", labels: Self.labels(dimensions)))
     }
 
+    /// Does nothing: the counter stays registered.
     public func destroyCounter(_ handler: any CounterHandler) {}
+    /// Does nothing: the meter stays registered.
     public func destroyMeter(_ handler: any MeterHandler) {}
+    /// Does nothing: the recorder stays registered.
     public func destroyRecorder(_ handler: any RecorderHandler) {}
+    /// Does nothing: the timer stays registered.
     public func destroyTimer(_ handler: any TimerHandler) {}
 
     static func name(_ label: String, suffix: String = "") -> String {

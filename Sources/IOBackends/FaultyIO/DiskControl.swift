@@ -1,5 +1,5 @@
-// A disk that is told what to do wrong while its process runs: by a word in a file beside the data. The file is read
-// with plain system calls, past every backend and wrapper, because what it does to them is the point.
+// Injects disk faults into a running process: a file in the data folder names the fault. That file is read with plain
+// system calls, so that the fault does not affect it.
 import Glibc
 
 /// The control file of one disk.
@@ -9,13 +9,13 @@ struct DiskControl: Sendable {
         case full
     }
 
-    /// In the data folder.
+    /// The name of the file in the data folder.
     static let fileName = "disk-control"
     private static let pollNanoseconds = 2_000_000
 
     let path: String
 
-    /// Waits while the file says `stall`; then says what else it says. Without the file: one failing open(2).
+    /// Blocks while the file says `stall`, then returns its order. Costs one failing open(2) if the file is missing.
     func obey() -> Order {
         while true {
             switch word() {
@@ -28,7 +28,7 @@ struct DiskControl: Sendable {
         }
     }
 
-    /// The file says `low`: everything works, and there is no room for more.
+    /// The file says `low`: all calls succeed, but the disk reports no free space.
     var isNearlyFull: Bool { word() == "low" }
 
     private func word() -> String {

@@ -1,24 +1,25 @@
-// The faults that a running server's disk can be given, as people type them, and the wrapper that each becomes. For
-// experiments only: a wrapped disk is slower, and what it does wrong is the point of it.
+// Parses the disk faults that can be injected into a server, and wraps a file system with them. For experiments only: a
+// wrapped disk is slower, and fails on purpose.
 public import FileIO
 
 /// One fault, such as `power-loss` or `disk-stall=500`.
 public struct DiskFault: Sendable, Hashable, CustomStringConvertible {
+    /// The kinds of fault, with their command-line names.
     public enum Kind: String, Sendable, Hashable, CaseIterable {
-        /// What was not synced is kept in this process's memory, so that `kill -9` does what pulling the plug does.
+        /// Unsynced data stays in this process's memory, so that `kill -9` acts like a power cut.
         case powerLoss = "power-loss"
-        /// One write or sync of 256 takes longer by the amount, in milliseconds.
+        /// One in 256 writes and syncs is delayed by `amount` milliseconds.
         case stall = "disk-stall"
-        /// Every sync and durable write takes longer by anything up to the amount, in milliseconds.
+        /// Every sync and durable write is delayed by a random time of up to `amount` milliseconds.
         case slow = "disk-slow"
-        /// Writes fail (ENOSPC) once those of this process have taken the amount, in MiB.
+        /// Writes fail (ENOSPC) once this process has written `amount` MiB.
         case full = "disk-full"
-        /// From the call of that number on, each call on a file fails (EIO).
+        /// Every call from number `amount` on fails (EIO).
         case error = "disk-error"
-        /// The sync or durable write of that number fails (EIO), once.
+        /// Sync or durable write number `amount` fails (EIO), once.
         case syncFailure = "sync-failure"
-        /// What the file `disk-control` in the data folder says, while it is there: `stall` (each change waits), `full`
-        /// (writes fail with ENOSPC) or `low` (nothing fails, and no space is free).
+        /// The file `disk-control` in the data folder selects the fault: `stall` (writes and syncs block), `full`
+        /// (writes fail with ENOSPC) or `low` (nothing fails, but no space is free).
         case control = "disk-control"
 
         var standardAmount: UInt64 {
@@ -33,19 +34,21 @@ public struct DiskFault: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// The kind of fault.
     public let kind: Kind
-    /// In the unit of its kind.
+    /// The fault's parameter, in the unit that its kind states.
     public let amount: UInt64
 
-    /// Amounts above this are typing errors.
+    /// The largest amount that is parsed; a larger one is taken for a typing error.
     public static let amountMax: UInt64 = 1_000_000_000
 
+    /// Creates a fault. A nil `amount` selects the kind's default.
     public init(_ kind: Kind, amount: UInt64? = nil) {
         self.kind = kind
         self.amount = amount ?? kind.standardAmount
     }
 
-    /// Nil unless `text` is a kind's word, alone or with `=` and an amount between 1 and ``amountMax``.
+    /// Parses `kind` or `kind=amount`, with an amount from 1 to ``DiskFault/amountMax``. Returns nil for other text.
     public init?(parsing text: String) {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard let kind = Kind(rawValue: String(parts[0])) else { return nil }
@@ -60,12 +63,14 @@ public struct DiskFault: Sendable, Hashable, CustomStringConvertible {
         self.init(kind, amount: amount)
     }
 
+    /// The fault as it is written on the command line.
     public var description: String { amount == 0 ? kind.rawValue : "\(kind.rawValue)=\(amount)" }
 
-    /// A disk that does everything through `base`, and this wrong.
+    /// Returns a file system that injects this fault.
     /// - Parameters:
-    ///   - folder: where a power loss keeps files that have no durable name yet; on the same device as the data.
-    ///   - seed: of what is left to chance.
+    ///   - base: the file system that does the I/O.
+    ///   - folder: holds the control file, or the files without a durable name. It must be on the data's device.
+    ///   - seed: seeds the random choices.
     public func wrap(_ base: any FileSystem, folder: String, seed: UInt64) -> any FileSystem {
         kind == .powerLoss
             ? PowerLossFileSystem(base, folder: folder)

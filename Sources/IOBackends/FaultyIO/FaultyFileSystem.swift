@@ -1,5 +1,5 @@
-// A real disk whose calls are late or fail, by count and by seed. Nothing but the fault differs: what passes is done by
-// the wrapped backend, one operation after the other.
+// Delays or fails calls on a real disk, chosen by count or by seed. The wrapped backend performs the calls that don't
+// fail, one after another.
 import Base
 import FileIO
 import Glibc
@@ -30,9 +30,9 @@ final class FaultClock: Sendable {
         state = Mutex(State(random: SeededRandom(seed: seed)))
     }
 
-    /// Before each call on a file; sleeps or throws when the fault strikes.
+    /// Runs before each call, and sleeps or throws if the fault strikes.
     /// - Parameters:
-    ///   - bytes: that a write takes on the disk.
+    ///   - bytes: the disk space that the call uses.
     ///   - isSync: whether the call promises durability.
     func pass(
         _ operation: FileIOError.Operation, _ path: String, bytes: UInt64 = 0, isSync: Bool = false
@@ -66,7 +66,7 @@ final class FaultClock: Sendable {
         }
     }
 
-    /// What is free, as the fault has it.
+    /// The free space to report: none while the control file says `low`.
     func pass(_ space: DiskSpace?) -> DiskSpace? {
         guard let space, let control, control.isNearlyFull else { return space }
         return DiskSpace(freeBytes: 0, totalBytes: space.totalBytes)
@@ -143,7 +143,7 @@ final class FaultyFileSystem: FileSystem {
     }
 }
 
-/// Has no mapping: stores to memory could be neither late nor refused.
+/// Offers no mapping, because a store to memory can't be delayed or failed.
 final class FaultyFile: File {
     private let base: any File
     private let clock: FaultClock

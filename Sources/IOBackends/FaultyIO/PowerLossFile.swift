@@ -1,12 +1,12 @@
-// A handle on a file of a disk that keeps what was not synced in memory, and the file behind its handles and names.
+// The files and file handles of `PowerLossFileSystem`.
 import FileIO
 import Synchronization
 
-/// One file, whatever its names and handles.
+/// A file, shared by all its names and handles.
 final class UnsyncedFile: Sendable {
     let content: Mutex<UnsyncedContent>
-    /// Where the real file is, and how many handles there are. Guarded by the names' lock of the file system; a mutex
-    /// only because a class that threads share has no plain variables.
+    /// The real file's path and the number of handles. The file system's `names` lock guards them; the mutex only makes
+    /// the class `Sendable`.
     private let place: Mutex<(path: String, handles: Int)>
 
     init(_ base: any File, at path: String) throws(FileIOError) {
@@ -113,7 +113,7 @@ final class PowerLossFile: File {
         }
     }
 
-    /// What the kernel refuses on a file that was opened with `O_DIRECT`.
+    /// Refuses unaligned I/O, as the kernel does with `O_DIRECT`.
     private func checkAlignment(
         _ buffer: UnsafeRawBufferPointer, _ position: UInt64, _ operation: FileIOError.Operation
     ) throws(FileIOError) {

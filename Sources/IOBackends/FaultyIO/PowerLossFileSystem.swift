@@ -1,11 +1,9 @@
-// A real disk behind a cache that dies with the process: what was written and not synced, and names that no directory
-// sync has covered, exist in this process's memory only. kill -9 therefore does what pulling the plug does, and always
-// the worst of it: everything unsynced is gone. New folders are the exception; they are made at once. For experiments
-// with a server.
+// A real disk behind a cache that dies with the process, for experiments with a server. Unsynced data and unsynced
+// names exist only in this process's memory, so kill -9 acts like the worst power cut: everything unsynced is lost. New
+// folders are the exception; they are created at once.
 //
-// A file without a durable name is a real file in a folder of its own and is moved under its name by the directory's
-// sync. Two names of one file must not be written through after both were forgotten; files that are linked are never
-// changed.
+// A file without a durable name lives in a scratch folder until the directory sync moves it to its name. Hard links
+// must not be written after both names have left the cache; Strata never changes a linked file.
 import FileIO
 import Synchronization
 
@@ -13,7 +11,7 @@ final class PowerLossFileSystem: FileSystem {
     private struct Name {
         /// Nil: removed, or renamed to something else.
         var file: UnsyncedFile?
-        /// The same on the real disk.
+        /// The real disk has the same entry.
         var isDurable: Bool
     }
 
@@ -30,8 +28,8 @@ final class PowerLossFileSystem: FileSystem {
     /// The end of a process is a power cut here.
     let powerCycle = UInt64.random(in: 1...(.max))
 
-    /// - Parameter folder: on the device of the data. What an earlier process left of its unsynced files there is
-    ///   removed when the first lock is taken, which says that no such process is alive.
+    /// - Parameter folder: holds the scratch folder, on the data's device. Unsynced files of an earlier process are
+    ///   removed at the first lock, which proves that the process is dead.
     init(_ base: any FileSystem, folder: String) {
         self.base = base
         scratch = Self.normal(folder + "/" + Self.scratchName)
@@ -96,7 +94,7 @@ final class PowerLossFileSystem: FileSystem {
         return file
     }
 
-    /// A handle goes. What is as the real disk has it needs no memory here.
+    /// Releases a handle. An unused file that matches the real disk leaves the cache.
     func close(_ file: UnsyncedFile, _ path: String) {
         names.withLock { names in
             file.addHandles(-1)
@@ -113,7 +111,7 @@ final class PowerLossFileSystem: FileSystem {
         try names.withLock { names throws(FileIOError) in
             if let name = names.entries[path] {
                 if name.file != nil { throw failure(.createDirectory, path, .alreadyExists, "File exists") }
-                // The removed file of this name must go before the folder comes.
+                // Remove the old file from the real disk before the folder takes its name.
                 try settle(directory(of: path), &names)
             }
             try base.createDirectory(path)
@@ -178,7 +176,7 @@ final class PowerLossFileSystem: FileSystem {
         }
     }
 
-    /// At once: an early removal is something that a power loss may leave too.
+    /// Removes the real tree at once: an unsynced removal may survive a real power cut too.
     func removeTree(_ path: String) throws(FileIOError) {
         let path = Self.normal(path)
         try names.withLock { names throws(FileIOError) in
@@ -190,11 +188,11 @@ final class PowerLossFileSystem: FileSystem {
 
     private func isFolder(_ path: String, _ names: Names) throws(FileIOError) -> Bool {
         guard names.entries[path] == nil, try base.exists(path) else { return false }
-        // The seam has no question for this; a file is what can't be listed.
+        // `FileSystem` has no call for this, but only a folder can be listed.
         return (try? base.list(path)) != nil
     }
 
-    /// Folders are renamed at once, with the names in them, which were not durable yet.
+    /// Renames the real folder at once, after applying the pending name changes in it.
     private func renameFolder(_ source: String, _ destination: String, _ names: inout Names) throws(FileIOError) {
         for folder in Set(names.entries.keys.filter { Self.isBelow($0, source) }.map(directory(of:))).sorted() {
             try settle(folder, &names)
@@ -208,7 +206,7 @@ final class PowerLossFileSystem: FileSystem {
         }
     }
 
-    /// Moves real files out of a tree whose names outside of it are still to be made durable.
+    /// Moves real files out of a tree if a name outside the tree still refers to them.
     private func rescueFiles(below path: String, _ names: inout Names) throws(FileIOError) {
         for (name, entry) in names.entries.sorted(by: { $0.key < $1.key }) where !Self.isBelow(name, path) {
             if let file = entry.file, Self.isBelow(file.realPath, path) { try moveAside(file, &names) }
@@ -233,9 +231,8 @@ final class PowerLossFileSystem: FileSystem {
         try base.syncDirectory(path)
     }
 
-    /// Does on the real disk what was done to the names of one folder. Names that take the place of a file which is to
-    /// move come after it, so that a kill in between leaves old or new names; only a circle of renames goes through the
-    /// scratch folder.
+    /// Applies one folder's pending name changes to the real disk. A file moves away before another takes its name, so
+    /// a kill in between leaves old or new names. Only a cycle of renames goes through the scratch folder.
     private func settle(_ folder: String, _ names: inout Names) throws(FileIOError) {
         var open = names.entries.keys.filter { directory(of: $0) == folder && names.entries[$0]?.isDurable == false }
             .sorted()
@@ -254,7 +251,7 @@ final class PowerLossFileSystem: FileSystem {
         }
     }
 
-    /// A rename between two folders is durable when either is synced, so it is finished in the other one here.
+    /// Frees a file's real path. Finishes a rename into another folder, since syncing either folder makes it durable.
     private func makeWay(_ file: UnsyncedFile, _ names: inout Names) throws(FileIOError) {
         let targets = names.entries.filter { $0.value.file === file && !$0.value.isDurable }.keys.sorted()
         if let target = targets.first(where: { owner(of: $0, names) == nil }) {
@@ -264,7 +261,7 @@ final class PowerLossFileSystem: FileSystem {
         }
     }
 
-    /// The file that is really at `path` and that only another name, not yet settled, leads to.
+    /// The file that is at `path` on the real disk, but has only another name in the cache.
     private func owner(of path: String, _ names: Names) -> UnsyncedFile? {
         let wanted = names.entries[path]?.file
         for entry in names.entries.values {
@@ -280,7 +277,7 @@ final class PowerLossFileSystem: FileSystem {
             return
         }
         if file.realPath != path {
-            // A name that is not known here is as the real disk has it.
+            // A name that is not in the cache is unchanged on the real disk.
             let other = names.entries[file.realPath]
             let staysThere = !Self.isBelow(file.realPath, scratch) && (other == nil || other?.file === file)
             if staysThere {

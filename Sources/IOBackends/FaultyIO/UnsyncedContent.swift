@@ -1,16 +1,14 @@
-// The bytes of one real file of which the newest are in memory only: pages that were written and not synced, and a size
-// that may differ from the file's. Only a sync moves them to the file. Everything a reader sees is the newest;
-// everything the file holds is durable.
+// The content of one real file, with its unsynced pages and size kept in memory. Only a sync moves them to the file.
+// Readers see the newest bytes, and the real file holds only durable bytes.
 import FileIO
 
 struct UnsyncedContent {
     private let base: any File
     private var pages: [UInt64: [UInt8]] = [:]
     private(set) var size: UInt64
-    /// Of the real file.
+    /// The size of the real file.
     private var baseSize: UInt64
-    /// Where the real file's bytes end that no truncation has cut off; below `baseSize` until that truncation is
-    /// synced.
+    /// The number of the real file's bytes that readers see; below `baseSize` while a truncation is unsynced.
     private var visibleBase: UInt64
 
     private static let pageBytes = 4096
@@ -53,7 +51,7 @@ struct UnsyncedContent {
     mutating func write(_ bytes: UnsafeRawBufferPointer, at position: UInt64) throws(FileIOError) {
         guard let start = bytes.baseAddress, !bytes.isEmpty else { return }
         for page in Self.pages(position, bytes.count) {
-            // Taken out and put back, so that the page is changed where it is.
+            // Remove the page while changing it, to avoid a copy.
             var content = if let old = pages.removeValue(forKey: page) { old } else { try load(page) }
             let (from, to) = Self.overlap(page, position, bytes.count)
             content.withUnsafeMutableBytes { target in
@@ -65,10 +63,10 @@ struct UnsyncedContent {
         size = max(size, position + UInt64(bytes.count))
     }
 
-    /// Moves the pages of a range to the file, durably, and the size that they need.
+    /// Writes the pages of a range to the real file durably, and extends the file if needed.
     mutating func syncRange(_ position: UInt64, count: Int) throws(FileIOError) {
         guard count > 0 else { return }
-        // A truncation must reach the file before what was written behind it.
+        // A truncation must reach the file before later writes do.
         guard visibleBase == baseSize else { return try sync() }
         let range = Self.pages(position, count)
         try writeRun(range.lowerBound..<range.upperBound, durability: .power)
@@ -114,7 +112,7 @@ struct UnsyncedContent {
         size = newSize
     }
 
-    /// Blocks are reserved in the file at once, which a power loss may leave or not.
+    /// Reserves blocks in the real file at once: an unsynced reservation may survive a real power cut too.
     mutating func reserve(at position: UInt64, count: UInt64) throws(FileIOError) {
         let end = position + count
         if visibleBase == baseSize {

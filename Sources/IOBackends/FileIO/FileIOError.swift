@@ -1,21 +1,31 @@
-// The one error of the disk seam: which call failed on which path, the kernel's reason, and what a person can do.
+// The error of all disk backends: which call failed on which path, the kernel's reason, and the remedy.
 
 /// A failed disk operation.
 public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
+    /// The calls that can fail.
     public enum Operation: String, Sendable, Hashable {
+        /// The call of this name on a ``File`` or a ``FileSystem``.
         case open, read, write, sync, truncate, zeroFill = "zero-fill", reserve, map, size, list, exists, rename, link,
             remove, lock
+        /// The creation of a directory.
         case createDirectory = "create directory"
+        /// The sync of a directory.
         case syncDirectory = "sync directory"
     }
 
     /// What went wrong, in terms that a caller can act on.
     public enum Reason: Sendable, Hashable {
+        /// The path does not exist (ENOENT, ENOTDIR).
         case notFound
+        /// The path exists already (EEXIST).
         case alreadyExists
+        /// The process lacks the permission (EACCES, EPERM).
         case permissionDenied
+        /// The disk is full, or the quota is used up (ENOSPC, EDQUOT).
         case noSpace
+        /// The file system is mounted read-only (EROFS).
         case readOnly
+        /// No file descriptor is left (EMFILE, ENFILE).
         case tooManyOpenFiles
         /// Another process holds the lock.
         case locked
@@ -25,14 +35,18 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
         case other
     }
 
+    /// The call that failed.
     public var operation: Operation
+    /// The path that the call was made on.
     public var path: String
+    /// Why the call failed.
     public var reason: Reason
     /// The errno of the failed call, 0 when the backend made the error itself.
     public var errno: Int32
     /// The kernel's sentence, such as "No space left on device".
     public var detail: String
 
+    /// Creates an error from its fields.
     public init(operation: Operation, path: String, reason: Reason, errno: Int32 = 0, detail: String) {
         self.operation = operation
         self.path = path
@@ -41,6 +55,7 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
         self.detail = detail
     }
 
+    /// The call, the path, the detail and a remedy in one line.
     public var description: String {
         "cannot \(operation.rawValue) \(path): \(detail)\(remedy)"
     }

@@ -1,11 +1,11 @@
-// Several operations of files given to a backend at once: what a key-value store's parallel lookups, a compaction's
-// read-ahead and the syncs of many logs have in common. A backend may do them in any order and at the same time; the
-// caller gets every outcome, also when an earlier one failed.
+// A batch of file operations, for parallel lookups, a compaction's read-ahead and the syncs of many logs. A backend may
+// run them in any order and concurrently. The caller gets every outcome, even if some operations fail.
 
-/// One operation of a batch and, after ``FileSystem/perform(_:)``, what came of it.
+/// One operation of a batch and, after ``FileSystem/perform(_:)``, its outcome.
 ///
-/// The memory that an operation names must stay valid, and nobody else may touch it, until the batch returns.
+/// The operation's buffers must stay valid, and must not be used elsewhere, until the batch returns.
 public struct FileOperation {
+    /// The operations that a batch can contain.
     public enum Kind {
         /// Reads until the buffer is full or the file ends.
         case read(into: UnsafeMutableRawBufferPointer, at: UInt64)
@@ -15,23 +15,26 @@ public struct FileOperation {
         case sync
     }
 
+    /// The file to operate on.
     public let file: any File
+    /// The operation and its arguments.
     public let kind: Kind
     /// Bytes moved, 0 for a sync; nil before the batch was performed.
     public var outcome: Result<Int, FileIOError>?
 
+    /// Describes an operation without performing it.
     public init(_ file: any File, _ kind: Kind) {
         self.file = file
         self.kind = kind
     }
 
-    /// The bytes moved, or the error. Only after the batch was performed.
+    /// Returns the number of bytes moved, or throws the operation's error. Traps if it was not performed yet.
     public func get() throws(FileIOError) -> Int {
         guard let outcome else { preconditionFailure("an operation has no outcome before its batch was performed") }
         return try outcome.get()
     }
 
-    /// Performs it alone with the file's own calls.
+    /// Performs the operation outside a batch, with the file's own calls.
     public mutating func performAlone() {
         do throws(FileIOError) {
             switch kind {
@@ -51,9 +54,10 @@ public struct FileOperation {
 }
 
 extension FileSystem {
+    /// By default, a batch is no cheaper than its single operations.
     public var batchesGain: Bool { false }
 
-    /// One after another: right for every backend, fast for none.
+    /// Performs the operations one after another, which is correct for every backend.
     public func perform(_ operations: inout [FileOperation]) {
         for position in operations.indices { operations[position].performAlone() }
     }

@@ -12,8 +12,9 @@ public protocol FileSystem: AnyObject, Sendable {
     /// Opens a file. The descriptor is closed when the last reference to the result goes away.
     func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File
 
-    /// Performs all operations of a batch, in any order and at the same time as far as the backend can, and returns
-    /// when every one has its outcome. Operations on overlapping ranges must not meet in one batch.
+    /// Performs a batch of operations, in any order and possibly concurrently, and waits for all their outcomes.
+    ///
+    /// The ranges of the operations must not overlap.
     func perform(_ operations: inout [FileOperation])
 
     /// True when a batch costs less than its operations one after another: the backend has them in flight together.
@@ -25,12 +26,13 @@ public protocol FileSystem: AnyObject, Sendable {
     /// Names in a directory, sorted bytewise, without `.` and `..`.
     func list(_ path: String) throws(FileIOError) -> [String]
 
+    /// Returns whether a file or a directory exists at `path`.
     func exists(_ path: String) throws(FileIOError) -> Bool
 
     /// Atomically replaces `destination`. Durable after the destination's directory was synced.
     func rename(_ source: String, to destination: String) throws(FileIOError)
 
-    /// Hard link; fails if `destination` exists.
+    /// Creates a hard link. Fails if `destination` exists.
     func link(_ source: String, to destination: String) throws(FileIOError)
 
     /// Removes a file name. Open descriptors keep the content alive.
@@ -42,11 +44,12 @@ public protocol FileSystem: AnyObject, Sendable {
     /// Makes every name created, renamed or removed in this directory durable.
     func syncDirectory(_ path: String) throws(FileIOError)
 
-    /// How full the disk is that holds `path`; nil where nobody can tell.
+    /// Returns the free and total space of the disk that holds `path`, or nil if the backend can't tell.
     func space(at path: String) throws(FileIOError) -> DiskSpace?
 
-    /// Changes whenever writes that no sync covers may have been lost: with each start of the machine. 0: nobody can
-    /// tell, so they may always have been.
+    /// A number that changes with each boot of the machine, when unsynced writes may have been lost.
+    ///
+    /// 0 means unknown: the caller must assume that they were lost.
     var powerCycle: UInt64 { get }
 
     /// Takes the advisory lock that keeps a second process out of a data folder. Held until the result is released.
@@ -55,14 +58,18 @@ public protocol FileSystem: AnyObject, Sendable {
 
 /// A lock on a data folder, released by ``release()`` or by the end of the process, whichever comes first.
 public protocol DirectoryLock: AnyObject, Sendable {
+    /// Releases the lock.
     func release()
 }
 
 /// The room on a disk, in bytes.
 public struct DiskSpace: Hashable, Sendable {
+    /// The space that can still be used.
     public var freeBytes: UInt64
+    /// The capacity of the disk.
     public var totalBytes: UInt64
 
+    /// Creates a value from the free and the total space.
     public init(freeBytes: UInt64, totalBytes: UInt64) {
         self.freeBytes = freeBytes
         self.totalBytes = totalBytes
@@ -83,12 +90,15 @@ public enum OpenMode: Sendable, Hashable {
 
 /// Whether the page cache stands between a file and the device.
 public enum FileCaching: Sendable, Hashable {
+    /// Reads and writes go through the page cache.
     case buffered
-    /// Past the page cache (`O_DIRECT`): positions, lengths and addresses must be multiples of ``alignmentBytes``.
-    /// Reads at the end of a file may be short. Refused (`other`) by file systems that have no such thing.
+    /// Bypasses the page cache (`O_DIRECT`).
+    ///
+    /// Positions, lengths and addresses must be multiples of ``FileCaching/alignmentBytes``. Reads at the end of a file
+    /// may be short. A file system without direct I/O fails with the reason `other`.
     case direct
 
-    /// Safe for every device of today: the largest logical block size.
+    /// The alignment for direct I/O: the largest logical block size of today's devices.
     public static let alignmentBytes = 4096
 }
 
@@ -102,6 +112,7 @@ public enum WriteDurability: Sendable, Hashable {
 
 /// One open file. Calls may come from several threads; writes to overlapping ranges must be ordered by the caller.
 public protocol File: AnyObject, Sendable {
+    /// The path with which the file was opened.
     var path: String { get }
 
     /// Size in bytes as the next reader sees it.
@@ -134,31 +145,35 @@ public protocol File: AnyObject, Sendable {
     /// not written reads as zeros. Durable only after ``sync()``.
     func reserve(at position: UInt64, count: UInt64) throws(FileIOError)
 
-    /// Maps a part of the file, writable and shared, so that a write is a store to memory: it survives the process, not
-    /// the machine, until ``sync()``. The part must lie inside the file, its blocks reserved, so that no store can meet
-    /// a full disk.
+    /// Maps a part of the file, writable and shared.
+    ///
+    /// A store survives a process crash at once, and a power cut after ``File/sync()``. The part must lie inside the
+    /// file and its blocks must be reserved, because a store can't report a full disk.
     /// - Parameters:
     ///   - position: a multiple of ``FileCaching/alignmentBytes``.
-    ///   - isFilledSoon: brings all its pages in at once, for writing.
+    ///   - count: the number of bytes to map.
+    ///   - isFilledSoon: faults all pages in at once, for writing.
     /// - Returns: nil when the backend or the file system can't do this safely: use writes.
     func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)?
 }
 
-/// A part of a file in memory, until the last reference goes.
+/// A mapped part of a file. It is unmapped when the last reference is released.
 public protocol FileMapping: AnyObject, Sendable {
+    /// The address of the first mapped byte.
     var base: UnsafeMutableRawPointer { get }
+    /// The number of mapped bytes.
     var count: Int { get }
 }
 
 extension File {
-    /// Most backends have none.
+    /// Returns nil: by default, a backend can't map files.
     public func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)? {
         nil
     }
 }
 
 extension File {
-    /// Writes one buffer. See ``write(_:at:durability:)-(Array,_,_)``.
+    /// Writes one buffer at an absolute position, growing the file when needed.
     public func write(
         _ buffer: UnsafeRawBufferPointer, at position: UInt64, durability: WriteDurability = .process
     ) throws(FileIOError) {
@@ -196,7 +211,9 @@ extension File {
 }
 
 extension FileSystem {
+    /// By default 0: the backend can't detect a reboot.
     public var powerCycle: UInt64 { 0 }
+    /// Returns nil: by default, the free space is unknown.
     public func space(at path: String) throws(FileIOError) -> DiskSpace? { nil }
 
     /// Opens a file through the page cache.

@@ -1,12 +1,14 @@
-// The switch between the disk backends, as people name them: `posix`, `uring`, or `auto`, which says what it picked and
-// why. Nothing fails because io_uring is missing: the POSIX backend does everything too.
+// Selects the disk backend (`posix`, `uring` or `auto`) and reports the reason. If io_uring is missing, the POSIX
+// backend is used instead.
 public import FileIO
 internal import PosixIO
 public import UringIO
 
-/// A position of the switch `--io`.
+/// A value of the option `--io`.
 public enum IOBackendKind: String, Sendable, Hashable, CaseIterable {
+    /// Plain system calls.
     case posix
+    /// io_uring for batches; falls back to `posix` if the kernel refuses it.
     case uring
     /// io_uring where the kernel grants it.
     case auto
@@ -14,8 +16,9 @@ public enum IOBackendKind: String, Sendable, Hashable, CaseIterable {
 
 /// The backend that a process uses.
 public struct IOBackend: Sendable {
+    /// The backend's file system.
     public let fileSystem: any FileSystem
-    /// What is in use: never ``IOBackendKind/auto``.
+    /// The backend in use; never ``IOBackendKind/auto``.
     public let kind: IOBackendKind
     /// One line for the log: what was picked and why.
     public let reason: String
@@ -42,7 +45,7 @@ public struct IOBackend: Sendable {
         self.reason = reason
     }
 
-    /// What the rings did; nil on another backend.
+    /// The io_uring counters; nil on another backend.
     public var uringStatistics: UringStatistics? {
         (fileSystem as? UringFileSystem)?.statistics
     }

@@ -1,13 +1,12 @@
-// The last descriptors of the process, which connections and files must never take. The system's libraries open files
-// for a moment, and not all of them can do without: libdispatch, which runs Swift's tasks, ends the process when it
-// can't look at its own threads in /proc.
+// Keeps the last file descriptors of the process free from connections and files. System libraries need them briefly:
+// libdispatch, which runs Swift's tasks, ends the process if it can't inspect its threads in /proc.
 import Glibc
 
 /// Descriptors that one kind of user leaves free.
 package struct DescriptorReserve: Sendable {
-    /// What listeners leave free: for files, and for the connections that several of them still take before they rest.
+    /// Listeners leave these free for files, and for connections that are accepted before all listeners have paused.
     package static let ofListeners = DescriptorReserve(countMax: 48, divisor: 4)
-    /// What files leave free: for the system's libraries, and for folders that are listed or synced.
+    /// Files leave these free for system libraries, and for listing or syncing folders.
     package static let ofFiles = DescriptorReserve(countMax: 12, divisor: 16)
 
     private let countMax: UInt64

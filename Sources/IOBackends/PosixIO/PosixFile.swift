@@ -5,12 +5,12 @@ import Glibc
 
 /// Buffers per system call: `IOV_MAX` of Linux (limits.h).
 private let vectorsMax = 1024
-/// Zeros are written in pieces of this many bytes.
+/// Zeros are written in chunks of this many bytes.
 private let zeroPieceBytes = 1024 * 1024
 
 package final class PosixFile: File {
     package let path: String
-    /// Open until the object goes.
+    /// Closed in `deinit`.
     package let descriptor: Int32
     private let isReadOnly: Bool
     private let kernel: PosixKernel
@@ -179,7 +179,7 @@ package final class PosixFile: File {
         return try PosixMapping(self, at: off_t(position), count: count, isFilledSoon: isFilledSoon)
     }
 
-    /// Repeats a call that returns its errno while a signal interrupts it.
+    /// Retries on EINTR, for a call that returns its errno.
     private func retryingPosix(_ call: () -> Int32) -> Int32 {
         while true {
             let outcome = call()

@@ -1,6 +1,6 @@
-// The disk through the calls of POSIX.1-2017 and, where Linux has it, pwritev2(2). Its role is to turn each call of the
-// seam into as few system calls as possible, with interrupts and short transfers hidden and nothing else: it must never
-// report more durability than the kernel gave, and never swallow an error.
+// Implements `FileSystem` with POSIX.1-2017 and, where Linux has it, pwritev2(2), using as few system calls as
+// possible. It hides only interrupts and short transfers. It must never report more durability than the kernel gave,
+// and never swallow an error.
 public import FileIO
 import Glibc
 
@@ -14,9 +14,10 @@ private let directFlag: Int32 = 0o40000
 /// The real file system of the machine. One instance serves all threads.
 public final class PosixFileSystem: FileSystem {
     private let kernel = PosixKernel()
-    /// A part of the id that Linux draws when it starts; 0 elsewhere.
+    /// The first 64 bits of Linux's boot id; 0 if the id can't be read.
     public let powerCycle = PosixFileSystem.bootNumber()
 
+    /// Creates the backend.
     public init() {}
 
     private static func bootNumber() -> UInt64 {
@@ -57,6 +58,7 @@ public final class PosixFileSystem: FileSystem {
         return file
     }
 
+    /// Creates a directory and its missing parents, with mode 0755.
     public func createDirectory(_ path: String) throws(FileIOError) {
         if mkdir(path, 0o755) == 0 { return }
         switch errno {
@@ -72,12 +74,13 @@ public final class PosixFileSystem: FileSystem {
         }
     }
 
+    /// Lists a directory, sorted bytewise. Fails if a name is not UTF-8.
     public func list(_ path: String) throws(FileIOError) -> [String] {
         guard let stream = opendir(path) else { throw FileIOError(operation: .list, path: path, errno: errno) }
         defer { closedir(stream) }
         var names: [String] = []
         while true {
-            // readdir tells its end from its failure only by errno.
+            // Only errno tells the end of the directory from a failure.
             errno = 0
             guard let entry = readdir(stream) else { break }
             let name = withUnsafePointer(to: &entry.pointee.d_name) { tuple in
@@ -96,6 +99,7 @@ public final class PosixFileSystem: FileSystem {
         return names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
 
+    /// Checks with access(2) whether the path exists.
     public func exists(_ path: String) throws(FileIOError) -> Bool {
         if access(path, F_OK) == 0 { return true }
         guard errno == ENOENT || errno == ENOTDIR else {
@@ -104,18 +108,21 @@ public final class PosixFileSystem: FileSystem {
         return false
     }
 
+    /// Atomically replaces `destination`, with rename(2).
     public func rename(_ source: String, to destination: String) throws(FileIOError) {
         guard Glibc.rename(source, destination) == 0 else {
             throw FileIOError(operation: .rename, path: "\(source) to \(destination)", errno: errno)
         }
     }
 
+    /// Creates a hard link with link(2).
     public func link(_ source: String, to destination: String) throws(FileIOError) {
         guard Glibc.link(source, destination) == 0 else {
             throw FileIOError(operation: .link, path: "\(source) to \(destination)", errno: errno)
         }
     }
 
+    /// Removes a file name with unlink(2).
     public func remove(_ path: String) throws(FileIOError) {
         guard unlink(path) == 0 else { throw FileIOError(operation: .remove, path: path, errno: errno) }
     }
@@ -132,6 +139,7 @@ public final class PosixFileSystem: FileSystem {
         guard rmdir(path) == 0 else { throw FileIOError(operation: .remove, path: path, errno: errno) }
     }
 
+    /// Makes a directory's names durable with fsync(2). Also reports an earlier failure to close a writable file.
     public func syncDirectory(_ path: String) throws(FileIOError) {
         try kernel.throwPendingCloseFailure()
         let descriptor = try retrying(.syncDirectory, path) {
@@ -141,7 +149,7 @@ public final class PosixFileSystem: FileSystem {
         _ = try retrying(.syncDirectory, path) { fsync(descriptor) }
     }
 
-    /// Free are the blocks that a process without privileges may use.
+    /// Returns the disk's space. Only blocks that an unprivileged process may use count as free.
     public func space(at path: String) throws(FileIOError) -> DiskSpace? {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else { throw FileIOError(operation: .size, path: path, errno: errno) }

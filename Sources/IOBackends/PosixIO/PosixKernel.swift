@@ -1,5 +1,5 @@
-// What the backend learns about the running kernel and shares between its files: whether pwritev2(2) is there, and a
-// close that failed after its file object was gone. Holds no descriptors.
+// State that all files of the backend share: whether pwritev2(2) is available, and the error of a failed close that is
+// not reported yet. Holds no descriptors.
 package import FileIO
 import Glibc
 import Synchronization

@@ -1,14 +1,14 @@
-// A shared, writable mapping of a part of a file. A store to it can't report an error, so it is only made where
-// reserved blocks are enough to keep one from happening; what the device fails to read ends the process (SIGBUS), which
-// is what a failed read of the log would do anyway.
+// A shared, writable mapping of a part of a file. A store can't report an error, so files are mapped only on file
+// systems where reserved blocks can't run out of space. A read error of the device ends the process (SIGBUS), as a
+// failed read of the log would anyway.
 import FileIO
 import Glibc
 
-/// Brings pages in for writing; of linux/mman.h since Linux 5.14, an older kernel refuses it.
+/// `MADV_POPULATE_WRITE` of linux/mman.h: faults pages in for writing. Kernels before Linux 5.14 refuse it.
 private let populateForWriting: Int32 = 23
 
 final class PosixMapping: FileMapping, @unchecked Sendable {
-    // @unchecked: the pointer never changes; what is behind it is its user's to guard.
+    // @unchecked: the pointer never changes, and the user must synchronize access to the memory.
     let base: UnsafeMutableRawPointer
     let count: Int
     /// Keeps its descriptor open.
@@ -33,7 +33,7 @@ final class PosixMapping: FileMapping, @unchecked Sendable {
 
     deinit {
         munmap(base, count)
-        // The disk begins at once, or whoever syncs the file at its end waits for all of it.
+        // Start writeback now; otherwise the file's final sync would wait for all of its pages.
         if isFilledSoon { _ = Self.syncRange?(file.descriptor, position, off_t(count), Self.beginWriting) }
     }
 
@@ -45,10 +45,10 @@ final class PosixMapping: FileMapping, @unchecked Sendable {
         unsafeBitCast($0, to: SyncRangeCall.self)
     }
 
-    /// `SYNC_FILE_RANGE_WRITE` of linux/fs.h: dirty pages go to the disk, and nobody waits for them.
+    /// `SYNC_FILE_RANGE_WRITE` of linux/fs.h: starts writing dirty pages, without waiting.
     private static let beginWriting: UInt32 = 2
 
-    /// Whether writes into reserved blocks can't run out of space: not so where data is copied on write.
+    /// Whether writes into reserved blocks always find space. On copy-on-write file systems they may not.
     static func isSafe(_ descriptor: Int32) -> Bool {
         guard let ask = fileSystemStatus else { return false }
         return withUnsafeTemporaryAllocation(byteCount: statusBytes, alignment: 16) { status in

@@ -128,7 +128,7 @@ struct SimulatedDisk: Sendable {
         }
     }
 
-    /// The power goes.
+    /// Simulates a power cut.
     mutating func crash() {
         epoch += 1
         locks = []
@@ -148,7 +148,7 @@ struct SimulatedDisk: Sendable {
 
     // MARK: faults
 
-    /// Counts a change of the disk; false when the power goes during it.
+    /// Counts a change of the disk. Returns false if power fails during the change.
     mutating func isPowered() -> Bool {
         guard let left = faults.changesLeft else { return true }
         faults.changesLeft = left - 1
@@ -177,7 +177,7 @@ struct SimulatedDisk: Sendable {
         }
     }
 
-    /// Where a write to `position` really lands: somewhere else, once, when that was planned.
+    /// The position at which a write lands; not `position` if a misdirected write was planned.
     mutating func landing(of position: Int, _ path: String) -> Int {
         guard let plan = faults.misdirected, path.hasSuffix(plan.pathSuffix) else { return position }
         faults.misdirected = nil
@@ -185,7 +185,7 @@ struct SimulatedDisk: Sendable {
         return max(0, position + plan.sectors * sectorBytes)
     }
 
-    /// A failing medium: now and then a bit under a read has flipped, for good.
+    /// Simulates a failing medium: sometimes flips a bit in the range being read, permanently.
     mutating func wear(_ node: Int, _ range: Range<Int>) {
         guard faults.flipsOneIn > 0, !range.isEmpty, random.chance(1, in: faults.flipsOneIn) else { return }
         nodes[node].damage(at: range.lowerBound + random.below(range.count), mask: 1 << UInt8(random.below(8)))
@@ -198,7 +198,7 @@ struct SimulatedDisk: Sendable {
         try checkPower(operation, path)
     }
 
-    /// Counts a change and throws when the power goes during it.
+    /// Counts a change, and throws if power fails during it.
     mutating func checkPower(_ operation: FileIOError.Operation, _ path: String) throws(FileIOError) {
         if !isPowered() { throw failure(operation, path, .device, "the simulated machine has no power") }
     }

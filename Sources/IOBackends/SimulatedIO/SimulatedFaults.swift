@@ -1,42 +1,55 @@
-// What a test can make the simulated disk do, and what it can count.
+// The faults and the counters of the simulated disk.
 public import FileIO
 
-/// How often each thing was done. Failed calls count too.
+/// Counts the calls on a simulated disk, including failed ones.
 public struct SimulatedCounters: Hashable, Sendable {
+    /// The number of times that a file was opened.
     public var opens = 0
+    /// The number of reads.
     public var reads = 0
+    /// The number of writes, durable or not.
     public var writes = 0
     /// Writes that asked for durability.
     public var durableWrites = 0
+    /// The number of file syncs.
     public var syncs = 0
+    /// The number of directory syncs.
     public var directorySyncs = 0
+    /// The bytes that reads returned.
     public var bytesRead = 0
+    /// The bytes that writes stored, including the parts of failed writes.
     public var bytesWritten = 0
-    /// Writes that landed somewhere else, and bits that flipped in what was read from the medium.
+    /// The number of writes that landed at a wrong position.
     public var misdirectedWrites = 0
+    /// The number of bits that flipped during reads.
     public var flippedBits = 0
-    /// What the calls would have taken on a real disk, with the latency that was set.
+    /// The total simulated time of the calls, at the configured latency.
     public var busyNanoseconds: UInt64 = 0
 
+    /// Creates counters that are all 0.
     public init() {}
 }
 
 /// One call on the simulated disk.
 public struct SimulatedCall: Hashable, Sendable {
+    /// The kind of call.
     public var operation: FileIOError.Operation
+    /// The path that the call was made on.
     public var path: String
 }
 
-/// How long the calls of a simulated disk take, in simulated time: nobody sleeps, the counters add it up.
+/// The duration of calls on a simulated disk. The time is only counted; no call sleeps.
 public struct SimulatedLatency: Hashable, Sendable {
-    /// Of each read and write.
+    /// The duration of each read, and of each write that is not durable.
     public var transferNanoseconds: ClosedRange<UInt64>
-    /// Of each sync, durable write and sync of a directory.
+    /// The duration of each sync, durable write and directory sync.
     public var syncNanoseconds: ClosedRange<UInt64>
     /// One call in this many stalls; 0 for none.
     public var stallOneIn = 0
+    /// The time that a stall adds to a call.
     public var stallNanoseconds: UInt64 = 0
 
+    /// Creates latencies without stalls.
     public init(transferNanoseconds: ClosedRange<UInt64>, syncNanoseconds: ClosedRange<UInt64>) {
         self.transferNanoseconds = transferNanoseconds
         self.syncNanoseconds = syncNanoseconds
@@ -54,7 +67,7 @@ struct SimulatedFaults: Sendable {
     }
 
     var planned: [Planned] = []
-    /// The calls so far, when somebody wants to know.
+    /// The recorded calls; nil while recording is off.
     var calls: [SimulatedCall]?
     /// Bytes that all files together may have; nil for no limit.
     var capacityBytes: Int?
@@ -62,12 +75,12 @@ struct SimulatedFaults: Sendable {
     var failsOneIn = 0
     /// Each read flips one bit of the medium under it with a chance of one in this many; 0 for none.
     var flipsOneIn = 0
-    /// The next write to a path that ends so lands the given number of sectors further on.
+    /// Shifts the next write to a path with this suffix by this number of sectors.
     var misdirected: (pathSuffix: String, sectors: Int)?
     var latency: SimulatedLatency?
     /// Syncs report success and do nothing.
     var ignoresSyncs = false
-    /// Changes of the disk that are still carried out before the power goes; nil for no plan.
+    /// Counts changes down: power fails during the change that reaches 0. Nil if no power cut is planned.
     var changesLeft: Int?
 
     /// The fault that strikes this call, if any.

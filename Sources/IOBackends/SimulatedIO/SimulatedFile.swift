@@ -114,7 +114,7 @@ final class SimulatedFile: File {
         }
     }
 
-    /// What the kernel refuses on a file that was opened with `O_DIRECT`.
+    /// Refuses unaligned I/O, as the kernel does with `O_DIRECT`.
     private func checkAlignment(
         _ buffer: UnsafeRawBufferPointer, _ position: UInt64, _ operation: FileIOError.Operation, _ disk: SimulatedDisk
     ) throws(FileIOError) {

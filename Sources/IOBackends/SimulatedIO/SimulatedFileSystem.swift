@@ -1,6 +1,6 @@
-// A disk in memory that forgets what was not synced, tears what was being written, fails, fills up and loses power, all
-// from one seed. It stands behind the same seam as the real backends, so that the engine's own code is what is tested.
-// The same seed and the same calls give the same outcome.
+// An in-memory disk that loses unsynced data, tears writes, fails, fills up and loses power. It implements the same
+// protocols as the real backends, so tests run the engine's own code. The same seed and the same calls give the same
+// outcome.
 public import FileIO
 import Synchronization
 
@@ -32,24 +32,30 @@ final class SharedDisk: Sendable {
 public final class SimulatedFileSystem: FileSystem {
     private let disk: SharedDisk
 
+    /// Creates an empty disk. `seed` determines all random choices.
     public init(seed: UInt64) {
         disk = SharedDisk(seed: seed)
     }
 
-    // MARK: what a test can do
+    // MARK: fault injection
 
-    /// Cuts the power and starts the machine again. Of each file an arbitrary seeded part of the unsynced sectors
-    /// survives, some torn; each unsynced change of names is kept or undone. All handles and locks are dead, planned
-    /// faults are forgotten.
+    /// Cuts the power and restarts the machine.
+    ///
+    /// A random part of each file's unsynced sectors survives, some torn. Each unsynced name change is kept or undone.
+    /// All handles and locks become invalid, and planned faults are cleared.
     public func crash() {
         disk.state.withLock { $0.crash() }
     }
 
-    /// Lets one call fail. A failed write leaves a part of itself behind; a failed sync drops the unsynced data for
-    /// good while readers still see it.
+    /// Makes one call fail.
+    ///
+    /// A failed write stores a part of its bytes. After a failed sync the unsynced data stays readable, but no later
+    /// sync writes it.
     /// - Parameters:
-    ///   - after: calls of that operation to let pass first.
-    ///   - pathSuffix: only calls on paths that end so.
+    ///   - operation: the kind of call to fail.
+    ///   - reason: the reason in the error.
+    ///   - after: the number of matching calls to let pass first.
+    ///   - pathSuffix: only calls on paths with this suffix match.
     public func failNext(
         operation: FileIOError.Operation, reason: FileIOError.Reason, after: Int = 0, pathSuffix: String = ""
     ) {
@@ -59,20 +65,20 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
-    /// Every call from the moment that this is set to an empty array, for a test that wants to fail each of them; nil
-    /// again after a crash.
+    /// The recorded calls, for a test that fails each in turn. An empty array starts recording; a crash stops it.
     public var calls: [SimulatedCall]? {
         get { disk.state.withLock { $0.faults.calls } }
         set { disk.state.withLock { $0.faults.calls = newValue } }
     }
 
-    /// Lets the power go at the n-th change of the disk from now (a write, sync, truncation or change of names): that
-    /// one does not succeed, and nothing after it until ``crash()``.
+    /// Cuts the power during change number `count` from now (a write, sync, truncation or name change).
+    ///
+    /// That change and all later calls fail until ``SimulatedFileSystem/crash()``.
     public func cutPower(afterChanges count: Int) {
         disk.state.withLock { $0.faults.changesLeft = count }
     }
 
-    /// Syncs report success and do nothing, as drives with a volatile cache that lie.
+    /// Whether syncs report success and do nothing, like a drive that lies about its volatile cache.
     public var ignoresSyncs: Bool {
         get { disk.state.withLock { $0.faults.ignoresSyncs } }
         set { disk.state.withLock { $0.faults.ignoresSyncs = newValue } }
@@ -94,18 +100,19 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
-    /// The next write to a path that ends so reports success and lands that many sectors further on, or before. Power
-    /// loss forgets the plan, as all faults.
+    /// Silently shifts the next write to a path with this suffix by `sectors`, which may be negative.
+    ///
+    /// A crash clears this fault, like all others.
     public func misdirectNextWrite(pathSuffix: String = "", bySectors sectors: Int) {
         disk.state.withLock { $0.faults.misdirected = (pathSuffix, sectors) }
     }
 
-    /// Lets any call fail (EIO) with a chance of one in `calls`, by the seed; 0 ends it.
+    /// Makes each call fail (EIO) with a chance of one in `calls`; 0 turns this off.
     public func failAnyCall(oneIn calls: Int) {
         disk.state.withLock { $0.faults.failsOneIn = calls }
     }
 
-    /// Lets a bit under a read flip for good, with a chance of one in `reads`, by the seed; 0 ends it.
+    /// Makes each read permanently flip a bit in its range with a chance of one in `reads`; 0 turns this off.
     public func flipBits(oneIn reads: Int) {
         disk.state.withLock { $0.faults.flipsOneIn = reads }
     }
@@ -116,13 +123,15 @@ public final class SimulatedFileSystem: FileSystem {
         set { disk.state.withLock { $0.faults.latency = newValue } }
     }
 
+    /// The totals since the disk was created.
     public var counters: SimulatedCounters { disk.state.withLock { $0.counters } }
 
     // MARK: FileSystem
 
+    /// The number of simulated crashes plus 1.
     public var powerCycle: UInt64 { disk.state.withLock { UInt64($0.epoch) + 1 } }
 
-    /// Without a page cache there is no difference in speed: a direct file only insists on its alignment.
+    /// Opens a file. Direct I/O differs from buffered I/O only in that it checks the alignment.
     public func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {
         let (node, epoch) = try disk.use { disk throws(FileIOError) in
             disk.counters.opens += 1
@@ -153,6 +162,7 @@ public final class SimulatedFileSystem: FileSystem {
         return node
     }
 
+    /// Creates a directory and its missing parents.
     public func createDirectory(_ path: String) throws(FileIOError) {
         try disk.use { disk throws(FileIOError) in
             try disk.check(.createDirectory, path)
@@ -173,6 +183,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Lists a directory, sorted bytewise.
     public func list(_ path: String) throws(FileIOError) -> [String] {
         try disk.use { disk throws(FileIOError) in
             try disk.check(.list, path)
@@ -183,6 +194,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Returns whether the path exists, synced or not.
     public func exists(_ path: String) throws(FileIOError) -> Bool {
         try disk.use { disk throws(FileIOError) in
             try disk.check(.exists, path)
@@ -190,6 +202,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Atomically replaces `destination`. A crash may undo this until either directory is synced.
     public func rename(_ source: String, to destination: String) throws(FileIOError) {
         try disk.use { disk throws(FileIOError) in
             try disk.checkChange(.rename, source)
@@ -204,6 +217,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Creates a hard link. A crash may undo this until the directory is synced.
     public func link(_ source: String, to destination: String) throws(FileIOError) {
         try disk.use { disk throws(FileIOError) in
             try disk.checkChange(.link, source)
@@ -218,6 +232,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Removes a file name. A crash may undo this until the directory is synced.
     public func remove(_ path: String) throws(FileIOError) {
         try disk.use { disk throws(FileIOError) in
             try disk.checkChange(.remove, path)
@@ -230,6 +245,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Removes a directory and its content. A crash may undo each unsynced removal separately.
     public func removeTree(_ path: String) throws(FileIOError) {
         try disk.use { disk throws(FileIOError) in
             guard let node = disk.find(path) else { return }
@@ -247,6 +263,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Makes the directory's name changes durable, unless `ignoresSyncs` is set.
     public func syncDirectory(_ path: String) throws(FileIOError) {
         try disk.use { disk throws(FileIOError) in
             disk.counters.directorySyncs += 1
@@ -259,6 +276,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
+    /// Returns the space within `capacityBytes`, or nil if there is no limit.
     public func space(at path: String) throws(FileIOError) -> DiskSpace? {
         disk.state.withLock { disk in
             disk.faults.capacityBytes.map {
@@ -267,7 +285,7 @@ public final class SimulatedFileSystem: FileSystem {
         }
     }
 
-    /// Leaves a file `LOCK` in the folder, as the real backends do.
+    /// Locks a folder and leaves a file `LOCK` in it, as the real backends do.
     public func lock(_ path: String) throws(FileIOError) -> any DirectoryLock {
         let file = try open(path + "/LOCK", .createOrOpen)
         let (node, epoch) = try disk.use { disk throws(FileIOError) in

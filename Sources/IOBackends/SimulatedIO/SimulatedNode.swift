@@ -2,7 +2,7 @@
 // loss is the 512-byte sector: after a crash each unsynced one is old, new, or torn in the middle.
 import Base
 
-/// Bytes that a disk writes atomically, when it feels like it.
+/// The size of a sector. A disk usually writes a sector atomically, but may tear it.
 let sectorBytes = 512
 
 struct SimulatedNode: Sendable {
@@ -54,7 +54,7 @@ struct SimulatedNode: Sendable {
         }
     }
 
-    /// Changes bytes in place as a failing medium does: nobody is told, and no sync undoes it.
+    /// Silently flips bits of one byte, as a failing medium does. No sync undoes it.
     mutating func damage(at position: Int, mask: UInt8) {
         if position < content.count { content[position] ^= mask }
         if position < durable.count { durable[position] ^= mask }
@@ -87,7 +87,7 @@ struct SimulatedNode: Sendable {
         }
     }
 
-    /// What a kernel does when a sync fails: the pages count as clean, though they never reached the disk.
+    /// Treats all sectors as clean without writing them, as a kernel does after a failed sync.
     mutating func forgetDirt() {
         for sector in dirtyBounds { dirty[sector] = false }
         dirtyBounds = 0..<0
@@ -117,9 +117,9 @@ struct SimulatedNode: Sendable {
         }
     }
 
-    /// The power goes: of what was not synced an arbitrary part survives.
+    /// Simulates a power cut: a random part of the unsynced data survives.
     mutating func crash(_ random: inout SeededRandom) {
-        // Besides arbitrary mixtures, everything lost and everything kept are outcomes worth having often.
+        // Make the two extremes frequent: everything is kept, or everything is lost.
         let (keepsAll, keepsNone) = (random.chance(1, in: 4), random.chance(1, in: 3))
         var result = durable
         let size = keepsAll ? content.count : keepsNone ? durable.count : crashedSize(&random)
@@ -192,7 +192,7 @@ struct SimulatedNode: Sendable {
         }
     }
 
-    /// Where a name stands, or would stand.
+    /// The position of a name, or the position at which to insert it.
     private static func position(of name: String, in entries: [Entry]) -> Int {
         var low = 0
         var high = entries.count

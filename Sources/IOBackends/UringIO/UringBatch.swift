@@ -1,5 +1,5 @@
-// From the seam's operations to the ring's requests and back: which file has a descriptor, where a write's vectors live
-// while the kernel reads them, and how a result becomes an outcome. What the ring can't do is done by system calls.
+// Converts file operations to ring requests and their results to outcomes, and keeps the vectors of writes alive
+// meanwhile. Operations that the ring can't perform use system calls.
 import CLiburing
 import FileIO
 import Glibc
@@ -30,13 +30,13 @@ enum UringBatch {
         for (index, position) in positions.enumerated() {
             operations[position].outcome = outcome(requests[index], operations[position])
         }
-        // What never went to the ring, and what this kernel's ring refuses.
+        // Use system calls for operations that were not submitted, or that this kernel's ring refused.
         for position in operations.indices where operations[position].outcome == nil {
             operations[position].performAlone()
         }
     }
 
-    /// nil for a file of another backend and for what is better done by system calls.
+    /// Returns nil for a file of another backend, and for an empty or oversized transfer.
     private static func request(
         _ operation: FileOperation, _ vectors: inout [UnsafeMutablePointer<iovec>]
     ) -> UringRequest? {

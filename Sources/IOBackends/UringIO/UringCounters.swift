@@ -1,16 +1,15 @@
-// What the rings of one backend did: without these numbers a figure of io_uring can't be explained. Updated once per
-// batch, readable at any time from any thread.
+// Counters for the rings of one backend, needed to explain io_uring measurements. Any thread may read them at any time.
 import FileIO
 import PosixIO
 import Synchronization
 
-/// Totals since the backend was made.
+/// The io_uring totals since the backend was created.
 public struct UringStatistics: Sendable, Hashable {
-    /// System calls that handed requests over or waited for answers.
+    /// The number of system calls that submitted requests or waited for completions.
     public var enters = 0
-    /// Requests handed over.
+    /// The number of submitted requests.
     public var submitted = 0
-    /// Answers taken.
+    /// The number of completions received.
     public var completed = 0
     /// Requests that moved only a part and were submitted again.
     public var shortTransfers = 0
@@ -18,8 +17,7 @@ public struct UringStatistics: Sendable, Hashable {
     public var retries = 0
     /// Batches that went through system calls because their thread got no ring.
     public var fallbacks = 0
-    /// Worker threads (`iou-wrk-*`) that the kernel runs for this process now: requests that could not be done at once
-    /// were handed to them.
+    /// The current number of kernel workers (`iou-wrk-*`) of this process. They run requests that would block.
     public var workerThreads = 0
 
     /// Requests per system call; 0 before the first.
@@ -43,7 +41,7 @@ final class UringCounters: Sendable {
     }
 
     private static func workerThreads() -> Int {
-        // Only a picture for people: what can't be read is not counted.
+        // The figure is only informative, so unreadable threads are skipped.
         let files = PosixFileSystem()
         let tasks = (try? files.list("/proc/self/task")) ?? []
         return tasks.count { task in

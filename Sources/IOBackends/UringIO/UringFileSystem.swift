@@ -1,7 +1,6 @@
-// The disk through io_uring: batches go through the calling thread's ring in one system call, and single operations
-// through plain system calls, because on a page cache a ring costs a lone operation more than it gives (research: one
-// request at a time is about 12 microseconds slower on ext4, where buffered writes and syncs always take a kernel
-// worker thread). Where a thread gets no ring, everything still works as on POSIX.
+// Implements `FileSystem` with io_uring. Batches go through the calling thread's ring. Single operations use plain
+// system calls, because a ring slows them down (research: by about 12 microseconds on ext4, where buffered writes and
+// syncs always need a kernel worker thread). A thread that gets no ring uses system calls for everything.
 public import FileIO
 import Glibc
 import PosixIO
@@ -9,14 +8,16 @@ import Synchronization
 
 /// How operations are divided between the ring and system calls.
 public struct UringOptions: Sendable, Hashable {
-    /// Batches of fewer operations go through system calls. 1 sends every read, write and sync through the ring.
+    /// The smallest batch that uses the ring. 1 sends every read, write and sync through the ring.
     public var batchMin = 2
-    /// Requests that one batch keeps in flight at a time, at most ``UringRing/entries``.
+    /// The most requests that one batch keeps in flight, from 1 to 256.
     public var inFlightMax = 128
-    /// Requests that one system call hands over. All at once costs the least time of the processor; one at a time keeps
-    /// a device busy that takes a burst as one piece.
+    /// The most requests that one system call submits.
+    ///
+    /// A large value costs the least CPU time. 1 keeps a device busy that handles a burst as a single unit.
     public var perEnterMax = 128
 
+    /// Creates the default options.
     public init() {}
 }
 
@@ -26,7 +27,7 @@ public final class UringFileSystem: FileSystem {
     private let options: UringOptions
     let counters = UringCounters()
 
-    /// Makes no ring yet: see ``UringProbe`` for whether there are any.
+    /// Creates the backend. Rings are created on first use; ``UringProbe`` tells whether the kernel allows them.
     public init(_ options: UringOptions = UringOptions()) {
         precondition(
             options.inFlightMax > 0 && options.inFlightMax <= UringRing.entries && options.perEnterMax > 0,
@@ -34,15 +35,20 @@ public final class UringFileSystem: FileSystem {
         self.options = options
     }
 
+    /// Always true: the operations of a batch are in flight together.
     public var batchesGain: Bool { true }
+    /// The first 64 bits of Linux's boot id; 0 if the id can't be read.
     public var powerCycle: UInt64 { posix.powerCycle }
 
+    /// The totals of all rings of this backend.
     public var statistics: UringStatistics { counters.statistics }
 
+    /// Opens a file with a plain system call.
     public func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {
         UringFile(try posix.openPosix(path, mode, caching), options.batchMin <= 1 ? self : nil)
     }
 
+    /// Performs a batch on the calling thread's ring. Uses system calls if the batch is small or there is no ring.
     public func perform(_ operations: inout [FileOperation]) {
         guard operations.count >= options.batchMin else {
             for position in operations.indices { operations[position].performAlone() }
@@ -58,23 +64,33 @@ public final class UringFileSystem: FileSystem {
         }
     }
 
+    /// Creates a directory and its missing parents, without the ring.
     public func createDirectory(_ path: String) throws(FileIOError) { try posix.createDirectory(path) }
+    /// Lists a directory, without the ring.
     public func list(_ path: String) throws(FileIOError) -> [String] { try posix.list(path) }
+    /// Returns the disk's free and total space, without the ring.
     public func space(at path: String) throws(FileIOError) -> DiskSpace? { try posix.space(at: path) }
+    /// Checks whether the path exists, without the ring.
     public func exists(_ path: String) throws(FileIOError) -> Bool { try posix.exists(path) }
+    /// Atomically replaces `destination`, without the ring.
     public func rename(_ source: String, to destination: String) throws(FileIOError) {
         try posix.rename(source, to: destination)
     }
+    /// Creates a hard link, without the ring.
     public func link(_ source: String, to destination: String) throws(FileIOError) {
         try posix.link(source, to: destination)
     }
+    /// Removes a file name, without the ring.
     public func remove(_ path: String) throws(FileIOError) { try posix.remove(path) }
+    /// Removes a directory and its content, without the ring.
     public func removeTree(_ path: String) throws(FileIOError) { try posix.removeTree(path) }
+    /// Makes a directory's names durable, without the ring.
     public func syncDirectory(_ path: String) throws(FileIOError) { try posix.syncDirectory(path) }
+    /// Locks a data folder, as the POSIX backend does.
     public func lock(_ path: String) throws(FileIOError) -> any DirectoryLock { try posix.lock(path) }
 }
 
-/// A file whose single operations are system calls, or rings of one when `single` is set.
+/// A file whose single operations use system calls, or the ring if `single` is set.
 final class UringFile: File {
     let base: PosixFile
     private let single: UringFileSystem?

@@ -1,12 +1,12 @@
-// Asks the running kernel whether io_uring is to be had, by setting up a small ring and sending one request through it.
+// Checks whether the running kernel offers io_uring, by setting up a small ring and sending one request through it.
 // It does no file I/O and leaves nothing behind; it must never claim a feature that the kernel did not grant.
 import CLiburing
 
-/// What the running kernel offers of io_uring.
+/// The running kernel's support for io_uring.
 public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
-    /// A ring was set up and answered.
+    /// A ring was set up and completed a request.
     case available(flags: [String], features: [String])
-    /// One line: why there is none.
+    /// io_uring can't be used; the value gives the reason in one line.
     case unavailable(String)
 
     /// Submission entries of the ring that is tried.
@@ -43,7 +43,7 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
                 return .available(flags: flags.map(\.name), features: features.map(\.name))
             }
             refusal = -result
-            // EINVAL is an older kernel's word for a flag that it does not know; anything else won't get better.
+            // An older kernel returns EINVAL for an unknown flag. Other flags can't help with any other error.
             if refusal != EINVAL { break }
         }
         return .unavailable(reason(refusal))
@@ -71,6 +71,7 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// The flags and features, or the reason why io_uring is unavailable, in one line.
     public var description: String {
         switch self {
         case .available(let flags, let features):

@@ -43,7 +43,7 @@ struct UringRequest {
         if isDurable { entry.pointee.rw_flags = writeFlagDataSync }
     }
 
-    /// Takes the kernel's answer.
+    /// Applies the result of a completion.
     /// - Returns: true when the request has to be submitted again: interrupted, or a part is left.
     mutating func complete(_ result: Int32, _ counters: UringCounters) -> Bool {
         if result == -EINTR || result == -EAGAIN {

@@ -1,6 +1,6 @@
 // A ring and the one thread that owns it. The kernel lets only that thread submit (SINGLE_ISSUER, DEFER_TASKRUN), so
 // rings live in thread-local storage and die with their thread. A ring never has requests in flight between two calls:
-// whoever submits also waits, and no buffer is given back to its owner while the kernel may still write to it.
+// the thread that submits also waits, so no buffer returns to its owner while the kernel may still write to it.
 import CLiburing
 import Glibc
 import Synchronization
@@ -8,14 +8,14 @@ import Synchronization
 final class UringRing {
     /// Requests in flight at a time on one ring, at most.
     static let entries = 256
-    /// Rings of the process. A thread beyond them uses system calls.
+    /// The most rings in the process. Further threads use system calls.
     static let ringsMax = 256
 
     private static let rings = Atomic<Int>(0)
-    /// Set flags that the kernel granted, in words.
+    /// The names of the setup flags that the kernel granted.
     let flags: [String]
     private let ring: UnsafeMutablePointer<io_uring>
-    /// Where answers are taken.
+    /// A buffer for pointers to completions.
     private let answers: UnsafeMutablePointer<UnsafeMutablePointer<io_uring_cqe>?>
     private static let answersMax = 64
 
@@ -37,7 +37,7 @@ final class UringRing {
                 answers = .allocate(capacity: Self.answersMax)
                 return
             }
-            // EINVAL is an older kernel's word for a flag that it does not know; anything else won't get better.
+            // An older kernel returns EINVAL for an unknown flag. Other flags can't help with any other error.
             if refusal != EINVAL { break }
         }
         ring.deallocate()
@@ -75,7 +75,7 @@ final class UringRing {
             }
             let isLast = fresh == requests.count && again.isEmpty
             let hasRoom = inFlight < options.inFlightMax && !isLast
-            // New requests go in as soon as an answer has made room: the device must not wait for this thread.
+            // Submit more as soon as a completion makes room: the device must not wait for this thread.
             enter(isLast ? inFlight : hasRoom || io_uring_cq_ready(ring) > 0 ? 0 : 1)
             enters += 1
             submissions += prepared
@@ -88,9 +88,9 @@ final class UringRing {
 
     private func enter(_ waitsFor: Int) {
         let result = io_uring_submit_and_wait(ring, UInt32(waitsFor))
-        // Interrupted, or the kernel wants answers taken before it accepts more: the caller's loop does both.
+        // The caller's loop retries after an interrupt, and drains completions if the kernel is busy.
         guard result < 0, ![EINTR, EAGAIN, EBUSY].contains(-result) else { return }
-        // The kernel may still write to buffers of requests in flight, so there is no way back to the caller.
+        // Returning is unsafe: the kernel may still write to the buffers of requests in flight.
         preconditionFailure("io_uring_enter failed with errno \(-result) while requests were in flight")
     }
 
@@ -135,13 +135,13 @@ extension UringRing {
         return body(slot.ring)
     }
 
-    /// Also remembers that there is none, so that a refusal is met once per thread.
+    /// A thread's ring, or nil after a refusal, so that each thread asks only once.
     private final class Slot {
         let ring: UringRing?
         init(ring: UringRing?) { self.ring = ring }
     }
 
-    /// Of the thread-local storage; one for the process.
+    /// The process-wide key of the thread-local slot.
     private static let key: pthread_key_t = {
         var key = pthread_key_t()
         let outcome = pthread_key_create(&key) { slot in

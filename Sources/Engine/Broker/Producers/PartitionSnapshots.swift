@@ -1,6 +1,6 @@
-// The files that a partition keeps beside its log, and what a member gets that needs entries which the log has no more:
-// the table of producers, and the place where the log begins. The log's own records are never sent this way. Blocks;
-// only what says so may be called on the host's thread.
+// A partition's snapshot: the producer table and the position where the log starts, never the records. A follower
+// receives it when it needs entries the log no longer has. Methods block, and may run on the host's thread only if
+// their comment says so.
 public import Cluster
 public import FileIO
 public import Raft
@@ -8,10 +8,12 @@ import Records
 public import SegmentedLog
 import Synchronization
 
-/// The table of producers as a partition's snapshot: the file `producers` in the folder of its log. Other places there
-/// are named by ``SnapshotFolder``.
+/// Stores a partition's producer table in the file `producers` of its log folder. ``SnapshotFolder`` names the other
+/// files there.
 public final class PartitionSnapshots: SnapshotStore {
+    /// The file system that holds the log folder.
     public let fileSystem: any FileSystem
+    /// The file that stores the group's membership.
     public let membershipFile: MembershipFile
     private let partition: Partition
     private let blocking: any BlockingExecutor
@@ -24,9 +26,9 @@ public final class PartitionSnapshots: SnapshotStore {
 
     private static let tableName = "producers"
 
-    /// - Parameters:
-    ///   - blocking: where files are read and written for the host's thread.
-    ///   - damaged: told when the log can't be read because it is damaged.
+    /// Creates the snapshot store of a partition.
+    ///
+    /// Background loads and saves run on `blocking`. `damaged` is called when a load finds log damage.
     public init(
         partition: Partition, membershipFile: MembershipFile, fileSystem: any FileSystem,
         blocking: any BlockingExecutor, damaged: @escaping @Sendable (SegmentedLogError) -> Void
@@ -44,31 +46,35 @@ public final class PartitionSnapshots: SnapshotStore {
         SnapshotFolder(path: path, fileName: tableName, fileSystem: fileSystem)
     }
 
+    /// The name of the snapshot format.
     public var format: String { "partition" }
+    /// The folder for received snapshot files.
     public var incomingFolder: String { folder.incoming }
-    /// Taken away by ``SnapshotFolder/recover(_:fileSystem:)``.
+    /// Always false: ``SnapshotFolder/recover(_:fileSystem:)`` removes leftovers at startup.
     public var mayHaveLeftovers: Bool { false }
+    /// The last entry covered by a table saved since startup; index 0 if none was saved.
     public var flushed: SnapshotPoint { saved.withLock { $0 } }
+    /// The entry that holds the first retained record. Log compaction must keep it.
     public var firstIndexKept: LogIndex? { partition.log.index(holdingOffset: partition.firstOffsetKept) }
 
     // MARK: the table
 
-    /// Has the table of producers read. Returns at once; for the host's thread.
+    /// Starts loading the producer table. Returns at once; safe on the host's thread.
     func readInBackground() {
         inBackground { () throws(SnapshotFailure) in
             _ = try self.exclusively { () throws(SnapshotFailure) in try self.known() }
         }
     }
 
-    /// Has the table of producers written to its file. Returns at once; for the host's thread.
-    /// - Returns: false when something is under way already.
+    /// Starts saving the producer table. Returns at once; safe on the host's thread.
+    /// - Returns: false if a load or save is running, or the executor refuses the task.
     func saveInBackground() -> Bool { inBackground { () throws(SnapshotFailure) in try self.flush() } }
 
     @discardableResult
     private func inBackground(_ work: @escaping @Sendable () throws(SnapshotFailure) -> Void) -> Bool {
         guard !isBusy.exchange(true, ordering: .acquiringAndReleasing) else { return false }
         let isTaken = blocking.offer { [self] in
-            // What is wrong with the log was told; a table that was not written costs time at the next start.
+            // Log damage was already reported. A failed save only costs time after the next start.
             try? work()
             isBusy.store(false, ordering: .releasing)
         }
@@ -91,7 +97,7 @@ public final class PartitionSnapshots: SnapshotStore {
         return try outcome.get()
     }
 
-    /// The table of everything that is applied, which is read first where need be.
+    /// Returns the table for all applied entries, loading it first if needed.
     private func known() throws(SnapshotFailure) -> (table: ProducerTable, point: SnapshotPoint) {
         var read: ProducerTable?
         while true {
@@ -111,17 +117,17 @@ public final class PartitionSnapshots: SnapshotStore {
         }
     }
 
-    /// What the file says; a table that knows nothing when there is none, or a damaged one.
+    /// Returns the saved table, or an empty one if the file is missing or damaged.
     private func stored() -> ProducerTable {
         let bytes = try? fileSystem.readFile(folder.file)
         return bytes.flatMap { ProducerTable(encoded: $0, for: group) } ?? ProducerTable()
     }
 
-    /// Notes all batches of the log from where the table ends.
+    /// Adds the log's batches from the table's end offset on.
     private func follow(_ table: inout ProducerTable, through end: UInt64) throws(SegmentedLogError) {
         while table.endOffset < end {
             let first = partition.log.firstOffset
-            // A file that is older than the log's beginning would make gaps of what was cut in between.
+            // A table that ends before the log starts would mistake the removed batches for sequence gaps.
             if table.endOffset < first { table = ProducerTable(endOffset: first) }
             do throws(SegmentedLogError) {
                 try partition.log.visitRecords(
@@ -138,12 +144,13 @@ public final class PartitionSnapshots: SnapshotStore {
         }
     }
 
+    /// Saves the producer table durably if entries were applied since the last save.
     public func flush() throws(SnapshotFailure) {
         try exclusively { () throws(SnapshotFailure) in
             let (table, point) = try known()
             guard point.index > flushed.index else { return }
             do {
-                // The file must never know more than the log that a power cut leaves.
+                // The file must never cover entries that a power cut could remove from the log.
                 if partition.log.durableIndex < point.index { try partition.log.sync() }
                 try fileSystem.replaceFile(folder.file, with: table.encoded(for: group))
             } catch {
@@ -155,6 +162,7 @@ public final class PartitionSnapshots: SnapshotStore {
 
     // MARK: to another member
 
+    /// Writes the producer table to a checkpoint folder, as a snapshot at the log's head.
     public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         try exclusively { () throws(SnapshotFailure) in
             let head = partition.log.head
@@ -167,15 +175,17 @@ public final class PartitionSnapshots: SnapshotStore {
         }
     }
 
+    /// Does nothing: a transfer only reads its checkpoint.
     public func sending(_ isUnderWay: Bool) {}
 
     // MARK: from another member
 
+    /// Validates the received files, and deletes them if they are unusable.
     public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         do throws(SnapshotFailure) {
             _ = try Self.received(manifest, of: group, in: folder)
         } catch {
-            // The same ones would come to nothing again.
+            // The same files would fail again.
             try? fileSystem.removeTree(incomingFolder)
             throw error
         }
@@ -193,6 +203,7 @@ public final class PartitionSnapshots: SnapshotStore {
         return table
     }
 
+    /// Replaces the producer table, the membership and the log with a received snapshot.
     public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         try exclusively { () throws(SnapshotFailure) in
             let table = try Self.received(manifest, of: group, in: folder)
@@ -204,7 +215,7 @@ public final class PartitionSnapshots: SnapshotStore {
         }
     }
 
-    /// Brings a snapshot to its place whose installation a crash interrupted. May be repeated.
+    /// Completes a snapshot installation that a crash interrupted. May be repeated.
     public static func finishInstall(
         _ manifest: SnapshotManifest, of group: GroupID, log: SegmentedLog, membershipFile: MembershipFile,
         fileSystem: any FileSystem

@@ -1,20 +1,22 @@
-// What one idempotent producer has written to one partition, as far as that is remembered, and the rule by which its
-// next batch is judged: the same on every node, from this alone. It must never let a batch through that is in the log.
+// The recent batches of one idempotent producer in one partition, and the check of its next batch. The check depends
+// only on this history, so all nodes agree. It must never accept a batch that is already in the log.
 public import Cluster
 import Records
 
 /// What is to be done with a batch of an idempotent producer.
 public enum ProducerVerdict: Hashable, Sendable {
+    /// The batch is new and may be appended.
     case write
-    /// It is in the log already, from this offset on.
+    /// The batch is already in the log at this offset.
     case duplicate(baseOffset: UInt64)
+    /// The batch has a stale epoch or a wrong sequence number.
     case refuse(RequestError)
 }
 
 /// The newest batches of one producer, all of one epoch.
 struct ProducerHistory: Hashable, Sendable {
     struct Batch: Hashable, Sendable {
-        /// 0 to 2^31 - 1; behind the last one comes 0 again.
+        /// 0 to 2^31 - 1, then wraps to 0.
         var firstSequence: UInt32
         /// Records, each of which takes a sequence number.
         var count: UInt32
@@ -31,11 +33,11 @@ struct ProducerHistory: Hashable, Sendable {
                 firstSequence: UInt32(bitPattern: producer.baseSequence), count: count, baseOffset: baseOffset)
         }
 
-        /// The sequence number behind its last record.
+        /// The sequence number after its last record.
         var endSequence: UInt32 { (firstSequence &+ count) & ProducerHistory.sequenceMask }
     }
 
-    /// Kafka's clients have at most as many batches under way.
+    /// Kafka clients have at most this many batches in flight.
     static let batchesMax = 5
     private static let sequenceMask: UInt32 = 0x7fff_ffff
 
@@ -85,7 +87,7 @@ struct ProducerHistory: Hashable, Sendable {
             return .duplicate(baseOffset: known.baseOffset)
         }
         let expected = newest.endSequence
-        // Numbers go round: the half of them that comes next is the future, the other half the past.
+        // Sequence numbers wrap: the half after `expected` is the future, the other half the past.
         let distance = (first &- expected) & Self.sequenceMask
         if distance == 0 { return .write }
         if distance <= Self.sequenceMask / 2 { return Self.gap(producer, expected: expected) }

@@ -1,13 +1,16 @@
-// Gives ids to idempotent producers. The controller sets them aside in blocks, so that a node asks it once for a
-// thousand producers; what a node has left when it stops is never used. No id may be given out twice.
+// Assigns ids to idempotent producers. The controller reserves them in blocks, so a node asks once per thousand
+// producers. Ids left over when a node stops are never used. No id may be assigned twice.
 public import Cluster
 import Synchronization
 
-/// Who an idempotent producer is: the beginning of its first batch.
+/// The id and epoch that an idempotent producer writes into its batches.
 public struct ProducerIdentity: Hashable, Sendable {
+    /// The producer id, unique in the cluster.
     public var id: Int64
+    /// The producer epoch. A higher epoch fences older instances with the same id.
     public var epoch: Int16
 
+    /// Creates a producer identity.
     public init(id: Int64, epoch: Int16) {
         self.id = id
         self.epoch = epoch
@@ -37,7 +40,7 @@ final class ProducerIDs: Sendable {
         }
     }
     private let state = Mutex(State())
-    /// Has the controller set ids aside, and tells the first of them.
+    /// Asks the controller to reserve ids, and completes with the first one.
     private let allocate: @Sendable (UInt32, @escaping @Sendable (Result<UInt64, RequestError>) -> Void) -> Void
 
     init(
@@ -89,6 +92,7 @@ final class ProducerIDs: Sendable {
 }
 
 extension ReplicatedBroker {
+    /// Assigns an unused id, with epoch 0, to a new idempotent producer.
     public func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
         producerIDs.next(completion)
     }

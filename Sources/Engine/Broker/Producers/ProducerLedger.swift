@@ -1,14 +1,13 @@
-// How much a partition's replica knows of its producers. A start does not read the log for it: whoever needs the table
-// first has it read in the background, while batches go on being applied. It must never give out a table that lacks a
-// batch in front of the newest one.
+// Loads a replica's producer table lazily. Startup does not scan the log: the first use starts a background load while
+// batches continue to be applied. It must never return a table that misses an applied batch.
 import Records
 
-/// The table of producers, or how far it is from being known.
+/// The producer table and its loading state.
 struct ProducerLedger {
     private enum Phase {
-        /// Records were applied that nobody looked at.
+        /// Records were applied without updating the table.
         case unread
-        /// Somebody reads them; what is applied meanwhile is kept until then.
+        /// A load is running. Batches applied meanwhile are buffered in `missed`.
         case reading
         case known
     }
@@ -18,7 +17,7 @@ struct ProducerLedger {
         var baseOffset: UInt64
     }
 
-    /// Batches that are kept during a reading; beyond that it begins anew, closer to the end.
+    /// Batches buffered during a load. On overflow the load restarts, closer to the log's end.
     private static let missedMax = 65_536
 
     private var phase = Phase.known
@@ -44,7 +43,7 @@ struct ProducerLedger {
         }
     }
 
-    /// Records in front of an offset were applied, and nobody looked at them.
+    /// Notes that the records before an offset were applied without being examined.
     mutating func skip(to offset: UInt64) {
         if phase != .known || storage.endOffset < offset { forget() }
     }
@@ -55,7 +54,7 @@ struct ProducerLedger {
         missed = []
     }
 
-    /// Somebody begins to read all that was applied until now.
+    /// Starts a load of all records applied so far.
     /// - Returns: false when the table is known.
     mutating func beginReading() -> Bool {
         guard phase != .known else { return false }
@@ -65,10 +64,10 @@ struct ProducerLedger {
     }
 
     /// - Parameters:
-    ///   - table: of everything that was applied when the reading began.
-    ///   - end: the offset behind everything that is applied now.
+    ///   - table: covers the records that were applied when the load began.
+    ///   - end: the offset after the last record applied by now.
     mutating func finishReading(_ table: ProducerTable, end: UInt64) {
-        // What was applied in between may have been too much: then there is another turn.
+        // If the buffer overflowed meanwhile, the caller loads again.
         guard phase == .reading else { return }
         storage = table
         for batch in missed { storage.note(batch.producer, count: batch.count, at: batch.baseOffset) }
@@ -77,10 +76,10 @@ struct ProducerLedger {
         phase = .known
     }
 
-    /// The reading came to nothing.
+    /// Resets the state after a failed load.
     mutating func abandonReading() { if phase == .reading { forget() } }
 
-    /// A received snapshot takes the place of everything.
+    /// Adopts the table of a received snapshot.
     mutating func replace(by table: ProducerTable) {
         forget()
         storage = table

@@ -1,6 +1,5 @@
-// A producer table as bytes: the file `producers` beside a partition's log, and what a new replica gets. Field by field
-// in Docs/Formats/producers.md. Decoding trusts nothing: what is not whole and plausible, or is another partition's, is
-// no table.
+// The encoding of a producer table, for the file `producers` and for snapshots; see Docs/Formats/producers.md. Decoding
+// rejects data that is incomplete, implausible or from another partition.
 import Base
 import CEngine
 public import Cluster
@@ -9,13 +8,12 @@ extension ProducerTable {
     /// "STRATAPR" read as little endian.
     private static let magic: UInt64 = 0x5250_4154_4152_5453
     private static let version: UInt32 = 1
-    /// Of a table without producers.
+    /// The encoded size of an empty table.
     private static let emptyBytes = 36
-    /// Offsets above are not reached by counting.
+    /// No real log reaches a higher offset.
     private static let offsetMax: UInt64 = 1 << 62
 
-    /// The table with a checksum. Equal tables have equal bytes.
-    /// - Parameter group: of the partition.
+    /// Encodes the table with its partition's group id and a checksum. Equal tables have equal bytes.
     /// - Complexity: O(producers), at most 750 KB.
     public func encoded(for group: GroupID) -> [UInt8] {
         var writer = ByteWriter()
@@ -40,7 +38,7 @@ extension ProducerTable {
         return writer.bytes
     }
 
-    /// Nil when the bytes are not a whole table of this version and of this partition's group.
+    /// Decodes a table. Fails if the bytes are damaged, or belong to another format version or group.
     public init?(encoded bytes: [UInt8], for group: GroupID) {
         guard bytes.count >= Self.emptyBytes else { return nil }
         let body = bytes.count - 4
@@ -67,7 +65,7 @@ extension ProducerTable {
 }
 
 extension ProducerHistory {
-    /// Reads one whose batches all end at `endOffset` or before.
+    /// Decodes a history whose batches all end at or before `endOffset`.
     fileprivate init?(_ reader: inout ByteReader, below endOffset: UInt64) {
         guard let epoch = reader.read(Int16.self), epoch >= 0, let count = reader.read(UInt8.self),
             (1...Self.batchesMax).contains(Int(count))

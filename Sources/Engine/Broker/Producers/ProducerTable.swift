@@ -1,11 +1,10 @@
-// The idempotent producers of one partition and the last batches of each, so that a batch that is sent again is not
-// written again. It follows from the log alone: replicas that noted the same entries hold equal tables. It must never
-// hold what is not committed.
+// The last batches of each idempotent producer of one partition, used to detect resent batches. The table depends only
+// on the log, so replicas that applied the same entries have equal tables. It must never hold uncommitted batches.
 public import Records
 
-/// Who has written what to a partition. Bounded: the producer that wrote longest ago is forgotten first.
+/// The recent batches of a partition's producers. A full table evicts the producer that wrote least recently.
 public struct ProducerTable: Sendable {
-    /// Producers that are remembered.
+    /// The maximum number of producers in the table.
     public static let producersMax = 8192
 
     private struct Slot {
@@ -20,21 +19,19 @@ public struct ProducerTable: Sendable {
     private var slotByID: [Int64: Int] = [:]
     private var oldest = -1
     private var newest = -1
-    /// Everything in front of this offset was noted.
+    /// The table covers all records before this offset.
     public private(set) var endOffset: UInt64
 
-    /// A table that knows no producer.
-    /// - Parameter endOffset: where the log begins that it is going to follow.
+    /// Creates an empty table for a log that starts at `endOffset`.
     public init(endOffset: UInt64 = 0) { self.endOffset = endOffset }
 
-    /// Producers that are remembered.
+    /// The number of producers in the table.
     public var count: Int { slots.count }
 
     // MARK: judging
 
-    /// Judges a batch that is not in the log as far as this table knows. A producer that is not known may begin with
+    /// Decides whether a batch of `count` records is new, a duplicate or out of order. An unknown producer may start at
     /// any sequence number.
-    /// - Parameter count: its records.
     public func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
         history(of: producer.id)?.verdict(for: producer, count: count) ?? .write
     }
@@ -55,11 +52,9 @@ public struct ProducerTable: Sendable {
 
     // MARK: following the log
 
-    /// Notes a committed batch, in the order of the log. One that was noted before changes nothing, so a replay may
-    /// begin too early.
-    /// - Parameters:
-    ///   - count: its records.
-    ///   - baseOffset: of its first record.
+    /// Adds a committed batch of `count` records. Call it in log order.
+    ///
+    /// A batch that the table already covers is ignored, so a replay may start too early.
     public mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
         guard baseOffset >= endOffset else { return }
         endOffset = baseOffset + UInt64(count)
@@ -73,7 +68,7 @@ public struct ProducerTable: Sendable {
         linkAsNewest(place)
     }
 
-    /// Everything in front of an offset was noted, whether or not there were batches of producers.
+    /// Moves the end offset forward without adding a batch.
     mutating func advance(to offset: UInt64) { endOffset = max(endOffset, offset) }
 
     /// Adds a producer that is not known, as the one that wrote last.
@@ -108,6 +103,7 @@ public struct ProducerTable: Sendable {
 }
 
 extension ProducerTable: Equatable {
+    /// Compares the end offsets, the histories and the eviction order.
     public static func == (left: ProducerTable, right: ProducerTable) -> Bool {
         left.endOffset == right.endOffset && left.histories.elementsEqual(right.histories, by: ==)
     }

@@ -1,6 +1,6 @@
-// The batches of idempotent producers that a leader has proposed and not applied yet. Together with the table of what
-// is applied they say what the log is going to hold, so that a batch that is sent again meanwhile is no second copy.
-// Lives on the host's thread; void as soon as another term begins.
+// The batches of idempotent producers that a leader has proposed and not yet applied. With the producer table they
+// predict the log's content, so a batch that is resent while in flight is not stored twice. Used on the host's thread;
+// valid for one term.
 import Cluster
 import Raft
 import Records
@@ -17,12 +17,12 @@ struct ProposedBatches {
     /// In the order of the log; those in front of `head` are applied.
     private var batches: [Batch] = []
     private var head = 0
-    /// What the log is going to hold of the producers of these batches.
+    /// The history that each producer will have once these batches are applied.
     private var histories: [Int64: (history: ProducerHistory, underWay: Int)] = [:]
 
     init(term: Term = 0) { self.term = term }
 
-    /// Nil when no batch of the producer is under way: then the table of what is applied says all.
+    /// Nil if the producer has no batch in flight; the producer table is then up to date.
     func history(of id: Int64) -> ProducerHistory? { histories[id]?.history }
 
     /// The entry of a batch that is under way.
@@ -31,7 +31,7 @@ struct ProposedBatches {
     }
 
     /// A batch of `count` records is proposed.
-    /// - Parameter known: what the log holds, or is going to hold, of its producer.
+    /// - Parameter known: the producer's history before this batch, including batches in flight.
     mutating func append(
         _ producer: RecordBatch.Producer, count: UInt32, at place: LogPlace, after known: ProducerHistory?
     ) {
@@ -50,7 +50,7 @@ struct ProposedBatches {
         }
     }
 
-    /// Everything up to an entry is applied, and in the table.
+    /// Drops the batches through `index`, which are now in the producer table.
     mutating func removeApplied(through index: LogIndex) {
         while head < batches.count, batches[head].index <= index {
             let id = batches[head].producer.id
@@ -63,7 +63,7 @@ struct ProposedBatches {
     }
 
     /// The entries from `index` on were not proposed after all.
-    /// - Parameter applied: what the log holds of a producer.
+    /// - Parameter applied: returns a producer's applied history.
     mutating func withdraw(from index: LogIndex, applied: (Int64) -> ProducerHistory?) {
         let left = batches[head...].prefix { $0.index < index }
         guard left.count < batches.count - head else { return }

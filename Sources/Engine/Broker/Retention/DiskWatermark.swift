@@ -1,30 +1,30 @@
-// Stops taking records and keys in while the node's disk is nearly full. What is left then is for the entries that
-// remove old records, for elections and for the files of the stores, so that the node goes on, serves reads, and takes
-// records again as soon as there is room. Half of it is also there for what leaders with more room send. A write that
-// does meet a full disk ends the node, as every failed write of a log.
+// Refuses new records and keys while the node's disk is nearly full. The reserved space is for prefix trims, elections
+// and store files, so the node keeps serving reads and accepts writes again once space is free. Followers may use half
+// of the reserve for entries from leaders with more space. A log write that does hit a full disk stops the node, like
+// any failed log write.
 public import Cluster
 public import FileIO
 import Synchronization
 
 /// Knows whether a disk has room for more records.
 public final class DiskWatermark: Sendable {
-    /// Bytes that stay free for the node's own needs; on small disks a twentieth of what they have.
+    /// The space reserved for the node's own writes. Small disks reserve 1/20 of their size.
     public static let reservedBytesMax: UInt64 = 256 << 20
-    /// Nanoseconds between two looks at the disk while there is plenty of room.
+    /// Nanoseconds between checks while the disk has plenty of space.
     public static let interval: UInt64 = 250_000_000
-    /// The same while writers wait for room, and while less than ``nearFactor`` times the reserve is free: a fast disk
-    /// would fill up between two looks.
+    /// Nanoseconds between checks while less than four times the reserve is free. A fast disk could fill up within the
+    /// longer interval.
     public static let intervalWhileLow: UInt64 = 50_000_000
     static let nearFactor: UInt64 = 4
 
-    /// Of what stays free, this part is for nobody but the node itself.
+    /// The last 1/`lastPart` of the reserve is only for the node's own writes.
     private static let lastPart: UInt64 = 8
 
     private let fileSystem: any FileSystem
     private let directory: String
     private let blocking: any BlockingExecutor
     private let nextLook = Atomic<UInt64>(0)
-    /// A disk that does not answer is asked by one thread at a time.
+    /// Allows one check at a time, so that a hung disk blocks only one thread.
     private let isLooking = Atomic<Bool>(false)
     private let isLow = Atomic<Bool>(false)
     private let isNearlyLow = Atomic<Bool>(false)
@@ -32,9 +32,9 @@ public final class DiskWatermark: Sendable {
 
     private let inbox: HostInbox?
 
-    /// - Parameters:
-    ///   - directory: the node's data folder.
-    ///   - inbox: of the node, whose groups refuse what makes them grow while the disk is nearly full.
+    /// Creates a monitor for the disk of the data folder `directory`.
+    ///
+    /// While the disk is nearly full, the groups of `inbox` refuse commands that add data.
     public init(
         directory: String, fileSystem: any FileSystem, blocking: any BlockingExecutor, inbox: HostInbox? = nil
     ) {
@@ -44,7 +44,7 @@ public final class DiskWatermark: Sendable {
         self.blocking = blocking
     }
 
-    /// What producers are answered while the disk is nearly full; nil: there is room.
+    /// The error for producers while the disk is nearly full; nil otherwise.
     var refusal: RequestError? {
         guard isLow.load(ordering: .relaxed) else { return nil }
         return .unavailable(
@@ -52,18 +52,18 @@ public final class DiskWatermark: Sendable {
                 + "retention.bytes, Server topics delete-records) or other files are")
     }
 
-    /// What the disk had when it was last looked at; nil before, and where the file system does not say.
+    /// The result of the last check; nil before the first one or if the file system does not report its space.
     public var space: DiskSpace? { lastSpace.withLock { $0 } }
 
-    /// Has the disk looked at when that is due. Returns at once.
-    /// - Parameter now: nanoseconds of a clock that only goes forward.
+    /// Starts a check if one is due. Returns at once.
+    /// - Parameter now: monotonic nanoseconds.
     public func poll(now: UInt64) {
         guard now >= nextLook.load(ordering: .relaxed), !isLooking.exchange(true, ordering: .acquiring) else { return }
         let pause = isNearlyLow.load(ordering: .relaxed) ? Self.intervalWhileLow : Self.interval
         nextLook.store(now + pause, ordering: .relaxed)
         blocking.run { [self] in
             defer { isLooking.store(false, ordering: .releasing) }
-            // A disk that does not answer says so to whoever writes to it.
+            // The next write reports a failing disk.
             guard let space = try? fileSystem.space(at: directory) else { return }
             lastSpace.withLock { $0 = space }
             let reserved = min(Self.reservedBytesMax, space.totalBytes / 20)

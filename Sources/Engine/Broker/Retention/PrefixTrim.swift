@@ -4,14 +4,15 @@
 import Cluster
 public import SegmentedLog
 
-/// Everything in front of an offset is removed.
+/// A log entry that removes all records before an offset.
 public struct PrefixTrim: Hashable, Sendable {
     /// The first offset that stays.
     public var offset: UInt64
 
+    /// Creates a trim that keeps the records from `offset` on.
     public init(offset: UInt64) { self.offset = offset }
 
-    /// - Returns: nil when the payload has another length than a version of this program writes.
+    /// Decodes a trim; nil unless the payload has 8 bytes.
     init?(payload: ArraySlice<UInt8>) {
         guard payload.count == 8 else { return nil }
         offset = payload.reversed().reduce(0) { $0 << 8 | UInt64($1) }
@@ -30,7 +31,7 @@ public struct PrefixTrim: Hashable, Sendable {
     }
 }
 
-/// A removal as an opened log holds it. It may not be committed yet, and then another entry may take its place.
+/// A prefix trim found when a log is opened. If it is not committed yet, another entry may still overwrite it.
 public struct RecordedTrim: Hashable, Sendable {
     var index: UInt64
     var term: UInt64

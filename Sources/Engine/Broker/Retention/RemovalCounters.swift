@@ -5,11 +5,11 @@ import Synchronization
 
 /// Why old records were removed.
 public enum RemovalReason: String, CaseIterable, Sendable {
-    /// They were older than `retention.ms`.
+    /// The records were older than `retention.ms`.
     case age
-    /// Their partition was larger than `retention.bytes`.
+    /// The partition was larger than `retention.bytes`.
     case size
-    /// Somebody asked for it.
+    /// A client requested the removal.
     case request
 }
 
@@ -17,19 +17,21 @@ public enum RemovalReason: String, CaseIterable, Sendable {
 public final class RemovalCounters: Sendable {
     /// How much was removed.
     public struct Amount: Hashable, Sendable {
+        /// The number of removed records.
         public internal(set) var records: UInt64 = 0
-        /// Bytes of log files that have lost their last record.
+        /// The size of the segments whose records are now all removed.
         public internal(set) var bytes: UInt64 = 0
     }
     private let amounts = Mutex<[RemovalReason: Amount]>([:])
 
+    /// Returns the total removed for one reason.
     public func amount(_ reason: RemovalReason) -> Amount { amounts.withLock { $0[reason] ?? Amount() } }
 
-    /// Counts a removal that was carried out. Records that another one has taken are not counted again.
+    /// Counts an applied removal, except for records that another removal already counted.
     /// - Parameters:
-    ///   - start: where the partition began before it.
+    ///   - start: the log start offset before the removal.
     ///   - end: the first offset that stays.
-    ///   - segments: of the partition's log before it.
+    ///   - segments: the log's segments before the removal.
     func count(
         _ reason: RemovalReason, in partition: Partition, from start: UInt64, to end: UInt64,
         of segments: [SegmentedLog.Extent]

@@ -1,7 +1,7 @@
-// Looks every few seconds at the partitions of this node. Of those that it leads it proposes to remove what is too old
-// or too much; all replicas carry that out (PrefixTrim.swift), and each deletes its own files. Of all of them it closes
-// files that grow for too long or that nobody needs, for only closed files can be deleted. Never on the host's thread.
-// It must never remove what a topic's settings keep.
+// Checks this node's partitions every few seconds, off the host's thread. A leader proposes to remove records beyond
+// the age or size limit; every replica applies that (PrefixTrim.swift) and deletes its own files. Only closed segments
+// can be deleted, so every replica also closes an active segment that is too old or fully trimmed. It must never remove
+// records that a topic's settings keep.
 public import Cluster
 import Raft
 import Records
@@ -10,12 +10,12 @@ import Synchronization
 
 /// Keeps the partitions of a node within their topics' bounds.
 public final class Retention: Sendable {
-    /// Nanoseconds between two looks at all partitions.
+    /// Nanoseconds between retention checks.
     public static let interval: UInt64 = 5_000_000_000
 
-    /// Times of a partition's batches that were read before, so that no file is looked into twice.
+    /// Cached batch timestamps of a partition, so that no segment is scanned twice.
     private struct KnownTimes {
-        /// Of the oldest segment: its newest batch, or as long as that is young enough, its last one.
+        /// The oldest segment's highest timestamp, or that of its last batch while that batch has not expired.
         var oldest: (segment: SegmentedLog.Extent, time: Int64, isNewest: Bool)?
         /// The first batch of the active segment, which begins at this offset.
         var active: (firstOffset: UInt64, time: Int64)?
@@ -25,14 +25,14 @@ public final class Retention: Sendable {
         var times: [GroupID: KnownTimes] = [:]
     }
     private let state = Mutex(State())
-    /// One look at a time.
+    /// Allows one check at a time.
     private let isLooking = Atomic<Bool>(false)
     private let topics: TopicTable
     private let statuses: StatusTable
     private let inbox: HostInbox
     private let blocking: any BlockingExecutor
 
-    /// - Parameter blocking: where logs are looked into.
+    /// Creates the retention task of a node. It reads logs on `blocking`.
     public init(topics: TopicTable, statuses: StatusTable, inbox: HostInbox, blocking: any BlockingExecutor) {
         self.topics = topics
         self.statuses = statuses
@@ -40,9 +40,9 @@ public final class Retention: Sendable {
         self.blocking = blocking
     }
 
-    /// Has all partitions looked at when that is due. Returns at once; to be called several times a second.
+    /// Starts a check of all partitions if one is due. Returns at once. Call it several times a second.
     /// - Parameters:
-    ///   - now: nanoseconds of a clock that only goes forward.
+    ///   - now: monotonic nanoseconds.
     ///   - time: milliseconds since 1970.
     public func poll(now: UInt64, time: Int64) {
         let isDue = state.withLock { state in
@@ -75,7 +75,7 @@ public final class Retention: Sendable {
         state.withLock { $0.times = held }
     }
 
-    /// Proposes to remove what the topic does not keep, where this node leads.
+    /// If this node leads the partition, proposes to remove the records beyond the retention limits.
     private func removeRecords(
         of partition: Partition, _ segments: [SegmentedLog.Extent], _ settings: TopicSettings,
         _ times: inout KnownTimes,
@@ -93,8 +93,8 @@ public final class Retention: Sendable {
             {
                 return batchTime
             }
-            // One batch that is not too old keeps the segment. Mostly the last one is the newest; but producers' clocks
-            // differ, and old records may be copied into a topic among new ones: all are looked at before any goes.
+            // One unexpired batch keeps the segment. The last batch is usually the newest, but producers' clocks differ
+            // and old records may be copied in among new ones, so scan all batches before removing any.
             let last = Self.newestTime(of: segment, from: segment.endOffset - 1, in: partition.log)
             let isOld = policy.isExpired(last, at: time)
             let newest = isOld ? Self.newestTime(of: segment, from: segment.firstOffset, in: partition.log) : last
@@ -102,10 +102,10 @@ public final class Retention: Sendable {
             return newest
         }
         guard let first, first > start else { return }
-        // Whatever its age, this part had to go for its size.
+        // The part that the size limit alone would remove.
         let tooMuch = RetentionPolicy(milliseconds: nil, bytes: policy.bytes).firstOffsetKept(
             of: segments, highWatermark: end, time: time, newestTime: { _ in nil })
-        // If it comes to nothing, the next look finds the same.
+        // If the proposal fails, the next check repeats it.
         PrefixTrim(offset: first).propose(to: partition.group, through: inbox) { [removals = topics.removals] result in
             guard case .success = result else { return }
             removals.count(.size, in: partition, from: start, to: tooMuch ?? start, of: segments)
@@ -113,7 +113,7 @@ public final class Retention: Sendable {
         }
     }
 
-    /// Begins another file when all records of the newest one are removed, or when it has been growing for too long.
+    /// Starts a new segment when the active one is fully trimmed or too old.
     private func closeSegment(
         of partition: Partition, _ segments: [SegmentedLog.Extent], _ settings: TopicSettings,
         _ times: inout KnownTimes,
@@ -128,13 +128,13 @@ public final class Retention: Sendable {
             let policy = RetentionPolicy(milliseconds: settings.segmentMilliseconds, bytes: nil)
             guard policy.isExpired(times.active?.time, at: time) else { return }
         }
-        // A log that can't be written tells so whoever appends to it next.
+        // The next append reports a write failure.
         guard (try? partition.log.beginSegment()) == true else { return }
         let group = partition.group
         inbox.post(.run { $0.noteSegmentClosed(of: group) }, lane: .control)
     }
 
-    // MARK: times of batches; nil also when the log can't be read there, which its readers report
+    // MARK: batch timestamps (nil on a read error, which the log's readers report)
 
     private static func newestTime(
         of segment: SegmentedLog.Extent, from offset: UInt64, in log: SegmentedLog

@@ -4,9 +4,9 @@ import SegmentedLog
 
 /// A topic's bounds on what its partitions keep.
 struct RetentionPolicy: Hashable, Sendable {
-    /// A segment goes when its newest record is older; nil: any age.
+    /// A segment is removed when its newest record is older than this; nil: no limit.
     var milliseconds: UInt64?
-    /// A closed segment goes when those behind it have at least so many; nil: any size.
+    /// A closed segment is removed when the later segments hold at least this many bytes; nil: no limit.
     var bytes: UInt64?
 
     init(milliseconds: UInt64?, bytes: UInt64?) {
@@ -22,9 +22,9 @@ struct RetentionPolicy: Hashable, Sendable {
     /// - Parameters:
     ///   - segments: of the whole log, ascending.
     ///   - time: now, in milliseconds since 1970.
-    ///   - newestTime: the time of a segment's newest batch; nil when it is not known: then its age removes nothing.
-    ///     Asked for as few segments as possible.
-    /// - Returns: nil when all stays.
+    ///   - newestTime: returns a segment's highest timestamp; with nil, the segment does not expire. Called for as few
+    ///     segments as possible.
+    /// - Returns: nil if nothing is removed.
     func firstOffsetKept(
         of segments: [SegmentedLog.Extent], highWatermark: UInt64, time: Int64,
         newestTime: (SegmentedLog.Extent) -> Int64?

@@ -7,11 +7,13 @@ public import Raft
 
 /// A command to the controller.
 public enum ControllerCommand: Hashable, Sendable {
-    /// As versions before feature level 2 create a topic: with a replica on every member.
+    /// Creates a topic with a replica on every member, as versions before feature level 2 do.
     case createTopic(name: String, partitions: UInt32)
+    /// Changes the cluster's membership.
     case membership(MembershipCommand)
-    /// All members can read commands up to this level; see ``FeatureLevel``.
+    /// Records that all members can read commands up to this level; see `FeatureLevel`.
     case featureLevel(UInt32)
+    /// Changes topics or their replicas.
     case topics(TopicCommand)
     /// Changes users or roles.
     case access(AccessChange)
@@ -19,7 +21,7 @@ public enum ControllerCommand: Hashable, Sendable {
     private static let createTopicTag: UInt8 = 1
     private static let accessTag: UInt8 = 15
 
-    /// What all members must be able to read before it may be proposed.
+    /// The feature level that the cluster needs before this command may be proposed.
     public var requiredLevel: UInt32 {
         switch self {
         case .topics(let command): command.requiredLevel
@@ -28,7 +30,7 @@ public enum ControllerCommand: Hashable, Sendable {
         }
     }
 
-    /// Little endian; a topic's creation is `u8 1 | u32 partitions | name in UTF-8`.
+    /// The command's bytes, little endian. `createTopic` is `u8 1 | u32 partitions | name in UTF-8`.
     public var encoded: [UInt8] {
         switch self {
         case .createTopic(let name, let partitions):
@@ -44,6 +46,7 @@ public enum ControllerCommand: Hashable, Sendable {
         }
     }
 
+    /// Decodes a command; nil if it is malformed or unknown.
     public init?(_ bytes: ArraySlice<UInt8>) {
         guard let tag = bytes.first else { return nil }
         if MembershipCommand.tags.contains(tag) {
@@ -67,13 +70,14 @@ public enum ControllerCommand: Hashable, Sendable {
     }
 }
 
-/// What may be done with topics and with the replicas of their partitions. Topics are named by their ids, so that a
-/// command that comes late never meets another topic of the same name.
+/// A change to topics or their replicas. Commands refer to topics by id, so a late command never affects a new topic
+/// with the same name.
 public enum TopicCommand: Hashable, Sendable {
-    /// - replicationFactor: at least 1; more than there are voters means all of them.
+    /// Creates a topic. The replication factor is at least 1; a cluster with fewer voters uses all of them.
     case create(name: String, partitions: UInt32, replicationFactor: UInt32, settings: TopicSettings)
+    /// Deletes a topic.
     case delete(id: UInt64)
-    /// The topic gets more partitions; `count` is the new number of all.
+    /// Raises a topic's number of partitions to `count`.
     case addPartitions(id: UInt64, count: UInt32)
     /// Changes settings, and the replication factor unless that is 0.
     case change(id: UInt64, replicationFactor: UInt32, settings: [TopicSettings.Change])
@@ -81,21 +85,21 @@ public enum TopicCommand: Hashable, Sendable {
     case place(id: UInt64, partition: UInt32, replicas: [NodeID])
     /// Spreads the replicas of all topics evenly.
     case balance
-    /// Groups whose configurations are their targets': the nodes that they have left may delete their replicas.
+    /// Reports groups that have reached their desired membership. Removed nodes may then delete their replicas.
     case reached([ReachedTarget])
-    /// Where a node stands; empty: nowhere in particular. Replicas that are placed from then on go to different racks.
+    /// Sets a node's rack; an empty name clears it. Later placements spread replicas over different racks.
     case rack(NodeID, String)
-    /// Sets ids aside for idempotent producers: whoever asked gives them out. The answer is the first one.
+    /// Reserves producer ids for the proposing node to assign. The result is the first id.
     case allocateProducers(count: UInt32)
 
     /// The first byte of an encoded command.
     public static let tags: ClosedRange<UInt8> = 6...14
     /// Producer ids that one command may set aside.
     public static let producersMax: UInt32 = 1_000_000
-    /// Bytes of a rack's name.
+    /// The maximum length of a rack name.
     public static let rackBytesMax = 255
 
-    /// What all members must be able to read before it may be proposed.
+    /// The feature level that the cluster needs before this command may be proposed.
     var requiredLevel: UInt32 {
         if case .rack = self { return FeatureLevel.racks }
         let setsFlush =
@@ -111,6 +115,7 @@ public enum TopicCommand: Hashable, Sendable {
         bytes.flatMap { String(validating: $0, as: UTF8.self) }
     }
 
+    /// The command's bytes, as described in Docs/Formats/controller.md.
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         switch self {
@@ -163,6 +168,7 @@ public enum TopicCommand: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// Decodes a command; nil if it is malformed or unknown.
     public init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), let command = Self.decode(tag, &reader), reader.isAtEnd else {

@@ -1,7 +1,6 @@
-// The controller's whole state as bytes: the file `state` beside its log, and what a member gets that needs entries
-// which the log has no more. Field by field in Docs/Formats/controller.md. Decoding trusts nothing: bytes that are not
-// whole, or that no log could have led to, are no state. A field of ControllerState that is not written here would
-// differ between replicas after a restart; ControllerSnapshotTests compare all of them.
+// The encoding of the controller's state, for the file `state` and for snapshots; see Docs/Formats/controller.md.
+// Decoding rejects incomplete data and states that no log could produce. Every field of ControllerState must be written
+// here, or replicas would differ after a restart; ControllerSnapshotTests compares all fields.
 import AccessControl
 import Base
 import CEngine
@@ -11,20 +10,22 @@ public import Raft
 
 /// The state of the controller as of one entry of its log.
 public struct ControllerSnapshot: Hashable, Sendable {
+    /// The controller's state.
     public internal(set) var state: ControllerState
     /// The last entry that the state covers; index 0 before the first one.
     public internal(set) var point: SnapshotPoint
 
+    /// Pairs a state with the last entry that it covers.
     public init(_ state: ControllerState, at point: SnapshotPoint) {
         self.state = state
         self.point = point
     }
 
-    /// Bytes of an encoded state. 10,000 partitions with three replicas each take about 1.5 MB.
+    /// The maximum size of an encoded state. 10,000 partitions with three replicas each take about 1.5 MB.
     public static let bytesMax = 64 << 20
-    /// Of an entry, of the number of a group, and of a producer's id: what is above is not reached by counting.
+    /// No real log index, term, group number or producer id is higher.
     static let positionMax: UInt64 = 1 << 61
-    /// Of the file, in the folder of the controller's log.
+    /// The file's name in the controller's log folder.
     static let fileName = "state"
     /// "STRATACO" read as little endian.
     private static let magic: UInt64 = 0x4f43_4154_4152_5453
@@ -53,8 +54,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads what ``encoded`` wrote.
-    /// - Parameter path: where the bytes are from, for the error.
+    /// Decodes a snapshot. `path` is used only in errors.
     public init(encoded bytes: [UInt8], from path: String) throws(ControllerSnapshotError) {
         guard bytes.count > Self.headBytes + 4, bytes.count <= Self.bytesMax else { throw .damaged(path: path) }
         let body = bytes.dropLast(4)
@@ -100,13 +100,16 @@ public struct ControllerSnapshot: Hashable, Sendable {
     }
 }
 
-/// Why a file is no state of the controller.
+/// Why the controller's state file can't be loaded.
 public enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
+    /// The file is incomplete, fails its checksum or holds an impossible state.
     case damaged(path: String)
-    /// It is whole, and this version can't read it.
+    /// The file is intact but has a newer format.
     case newerVersion(UInt32, path: String)
+    /// Reading the file failed.
     case unreadable(FileIOError)
 
+    /// A message for the operator.
     public var description: String {
         switch self {
         case .damaged(let path): "\(path) is damaged: it is no whole state of the controller"
@@ -259,7 +262,7 @@ extension ByteReader {
         readCounted().flatMap { String(validating: $0, as: UTF8.self) }
     }
 
-    /// Takes no memory for elements that are not there, whatever the count says.
+    /// Does not reserve memory from the count, which is untrusted.
     fileprivate mutating func readList<Element>(_ read: (inout ByteReader) -> Element?) -> [Element]? {
         guard let count = self.read(UInt32.self) else { return nil }
         var list: [Element] = []

@@ -1,6 +1,6 @@
-// The controller's state as a file beside its log, so that a node that starts has little to replay, the log can be cut,
-// and a member that lacks entries from before the cut gets the state instead. The file must never cover entries that a
-// power cut could take from the log. Blocks; only what says so may be called on the host's thread.
+// Saves the controller's state beside its log. This shortens replay, allows log compaction, and gives lagging members a
+// snapshot. The file must never cover entries that a power cut could remove from the log. File operations block and
+// must not run on the host's thread.
 public import Cluster
 public import FileIO
 public import Raft
@@ -9,13 +9,15 @@ import Synchronization
 
 /// The snapshots of the controller's group; see ``SnapshotFolder`` for the files.
 public final class ControllerSnapshots: SnapshotStore {
-    /// Bytes of log that stay for members that lag. When there are more, the state is written to its file and whole
-    /// segments in front of them are deleted: about once for as many bytes of commands.
+    /// Bytes of log kept for lagging members. Beyond this, the state is saved and older segments are deleted, about
+    /// once per this many bytes of commands.
     public static let logRetainedBytes: UInt64 = 1 << 20
     /// Bytes of a segment of the controller's log.
     public static let segmentBytesMax: UInt64 = 256 << 10
 
+    /// The file system that holds the log folder.
     public let fileSystem: any FileSystem
+    /// The file that stores the group's membership.
     public let membershipFile: MembershipFile
     private let view: ControllerView
     private let log: SegmentedLog
@@ -23,9 +25,7 @@ public final class ControllerSnapshots: SnapshotStore {
     /// Held while the state's file is replaced.
     private let files = Mutex(())
 
-    /// - Parameters:
-    ///   - view: the state as of the file that is there, or of the log's beginning.
-    ///   - log: the controller's.
+    /// Creates the store for the controller's log. `view` must hold the saved state, or the initial one if none exists.
     public init(view: ControllerView, log: SegmentedLog, membershipFile: MembershipFile, fileSystem: any FileSystem) {
         self.view = view
         self.log = log
@@ -39,17 +39,22 @@ public final class ControllerSnapshots: SnapshotStore {
         SnapshotFolder(path: path, fileName: ControllerSnapshot.fileName, fileSystem: fileSystem)
     }
 
+    /// The name of the snapshot format.
     public var format: String { "controller" }
+    /// The folder for received snapshot files.
     public var incomingFolder: String { folder.incoming }
-    /// Taken away by ``SnapshotFolder/recover(_:fileSystem:)``.
+    /// Always false: ``SnapshotFolder/recover(_:fileSystem:)`` removes leftovers at startup.
     public var mayHaveLeftovers: Bool { false }
+    /// The last entry that the state file covers.
     public var flushed: SnapshotPoint { saved.withLock { $0 } }
+    /// Bytes of log kept for lagging members.
     public var logRetainedBytesMax: UInt64 { Self.logRetainedBytes }
-    /// Members of before feature level 2 can't take the state over: until all are newer, the whole log stays for them.
+    /// Keeps the whole log until feature level 2, because older members can't install a snapshot.
     public var firstIndexKept: LogIndex? {
         view.current.featureLevel >= FeatureLevel.topicPlacement ? nil : 1
     }
 
+    /// Saves the state durably if it is newer than the file. Syncs the log first if needed.
     public func flush() throws(SnapshotFailure) {
         try files.withLock { (_) throws(SnapshotFailure) in
             let snapshot = view.snapshot
@@ -77,6 +82,7 @@ public final class ControllerSnapshots: SnapshotStore {
 
     // MARK: to another member
 
+    /// Writes the current state to a checkpoint folder for sending.
     public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         let snapshot = view.snapshot
         guard snapshot.point.index > 0 else {
@@ -85,15 +91,17 @@ public final class ControllerSnapshots: SnapshotStore {
         return try folder.checkpoint(number, try Self.encode(snapshot), at: snapshot.point)
     }
 
+    /// Does nothing: a transfer only reads its checkpoint.
     public func sending(_ isUnderWay: Bool) {}
 
     // MARK: from another member
 
+    /// Validates the received files, and deletes them if they are unusable.
     public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         do throws(SnapshotFailure) {
             _ = try Self.received(manifest, in: folder)
         } catch {
-            // The same ones would come to nothing again.
+            // The same files would fail again.
             try? fileSystem.removeTree(incomingFolder)
             throw error
         }
@@ -117,6 +125,7 @@ public final class ControllerSnapshots: SnapshotStore {
         return snapshot
     }
 
+    /// Replaces the state, the membership and the log with a received snapshot.
     public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         try files.withLock { (_) throws(SnapshotFailure) in
             let snapshot = try Self.received(manifest, in: folder)
@@ -127,7 +136,7 @@ public final class ControllerSnapshots: SnapshotStore {
         }
     }
 
-    /// Brings a snapshot to its place whose installation a crash interrupted. May be repeated.
+    /// Completes a snapshot installation that a crash interrupted. May be repeated.
     public static func finishInstall(
         _ manifest: SnapshotManifest, log: SegmentedLog, membershipFile: MembershipFile, fileSystem: any FileSystem
     ) throws(SnapshotFailure) {

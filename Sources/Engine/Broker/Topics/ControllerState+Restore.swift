@@ -1,6 +1,5 @@
-// The controller's state as a restored cluster begins with it: the topics of the old cluster, all of them on one new
-// node. Numbers of groups, topics and producers go on where they were, so that nothing that is in a log or a store
-// means something else than before.
+// The initial controller state of a restored cluster: all old topics on one new node. Group, topic and producer ids
+// continue from their old values, so ids in logs and stores keep their meaning.
 public import Cluster
 import Raft
 

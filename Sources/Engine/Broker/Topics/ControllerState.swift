@@ -1,6 +1,6 @@
-// What the controller's log says, as a value: the members, the users, the topics, and where each partition is.
-// Every replica that applied the same commands holds the same one; whether partitions are made depends on topics and
-// numbers only, never on the members, so that the numbers of groups can be told from the log alone.
+// The controller's state as a value: members, users, topics and partition placement. Replicas that applied the same
+// commands have equal states. Whether a command creates partitions never depends on the membership, so group numbers
+// can be derived from the log alone.
 public import AccessControl
 import Base
 public import Cluster
@@ -10,32 +10,35 @@ public import Raft
 public struct ControllerState: Hashable, Sendable {
     /// What one command changed.
     public struct Change: Sendable {
-        /// The members are others.
+        /// The new membership, if it changed.
         public internal(set) var membership: ClusterMembership?
-        /// The members can all read more.
+        /// The feature level that the command announced, if any.
         public internal(set) var featureLevel: UInt32?
-        /// Topics that are new or other than before.
+        /// The created or changed topics.
         public internal(set) var topics: [TopicRecord] = []
+        /// The deleted topic, if any.
         public internal(set) var deleted: TopicRecord?
     }
 
+    /// The cluster's desired membership.
     public private(set) var membership: ClusterMembership
+    /// The feature level that all members support. It never decreases.
     public private(set) var featureLevel: UInt32 = 0
     private(set) var nextGroup = GroupID.firstPartition.rawValue
-    /// The first id that no producer was given.
+    /// The first producer id that is not reserved yet.
     private(set) var nextProducer: UInt64 = 1
     /// By id.
     private var topics: [UInt64: TopicRecord] = [:]
     private var ids: [String: UInt64] = [:]
-    /// Where nodes stand, as far as they said.
+    /// The rack of each node that reported one.
     private(set) var racks: [NodeID: String] = [:]
     /// The users and their roles.
     public private(set) var access = AccessTable()
 
-    /// - Parameter founders: the members before any command.
+    /// Creates the state before the first command, with the founding members.
     public init(founders: [Member]) { membership = ClusterMembership(founders: founders) }
 
-    /// As a snapshot has it. No two topics may have the same id or name.
+    /// Creates a state from a snapshot's fields. No two topics may have the same id or name.
     init(
         membership: ClusterMembership, featureLevel: UInt32, nextGroup: UInt64, nextProducer: UInt64,
         topics: [TopicRecord], racks: [NodeID: String], access: AccessTable
@@ -54,13 +57,15 @@ public struct ControllerState: Hashable, Sendable {
 
     /// All topics, sorted by id.
     public var records: [TopicRecord] { topics.values.sorted { $0.id < $1.id } }
+    /// Returns the topic with this id, if any.
     public func record(_ id: UInt64) -> TopicRecord? { topics[id] }
+    /// Returns the topic with this name, if any.
     public func record(named name: String) -> TopicRecord? { ids[name].flatMap { topics[$0] } }
-    /// Whether a partition was given the number of this group, be it gone or not.
+    /// Whether this group number was ever assigned to a partition, including deleted ones.
     public func hasNumbered(_ group: GroupID) -> Bool { group >= .firstPartition && group.rawValue < nextGroup }
-    /// Partitions of all topics.
+    /// The number of partitions in all topics.
     public var partitionCount: Int { topics.values.reduce(0) { $0 + $1.partitions.count } }
-    /// Where a node stands; nil when it did not say.
+    /// Returns a node's rack; nil if it reported none.
     public func rack(of node: NodeID) -> String? { racks[node] }
     /// Replicas on the node that has most of them.
     var replicasOnFullestNode: Int {
@@ -87,7 +92,7 @@ public struct ControllerState: Hashable, Sendable {
             change.featureLevel = level
             error = nil
         case .createTopic(let name, let partitions):
-            // Not every proposer is this version; a name that is no file name must never become a topic.
+            // The proposer may run another version, so check again that the name is a valid file name.
             error =
                 BrokerLimits.check(topic: name, partitions: partitions, of: BrokerLimits.partitionsPerOldTopicMax)
                 ?? create(name, partitions, factor: 0, TopicSettings(), at: index, &change)
@@ -158,7 +163,7 @@ public struct ControllerState: Hashable, Sendable {
         case .reached(let groups): settle(groups, &change)
         case .rack(let node, let name):
             let name = name.isEmpty ? nil : name
-            // Moves nothing: nodes say it one after the other, and each plan would undo the one before.
+            // Moves no replicas: nodes report their racks one by one, and each plan would undo the previous one.
             if membership.member(node) != nil { racks[node] = name }
         case .allocateProducers: break
         }
@@ -255,7 +260,7 @@ public struct ControllerState: Hashable, Sendable {
         }
     }
 
-    /// Gives a topic's partitions to other nodes. False when they have them already.
+    /// Reassigns a topic's partitions. Returns false if nothing changes.
     private mutating func move(_ id: UInt64, to places: [[NodeID]], at index: LogIndex) -> Bool {
         var hasMoved = false
         for (number, replicas) in places.enumerated() where topics[id]?.partitions[number].replicas != replicas {
@@ -268,12 +273,12 @@ public struct ControllerState: Hashable, Sendable {
     private mutating func setFactor(_ factor: UInt32, of id: UInt64, at index: LogIndex) {
         guard let topic = topics[id], !membership.voters.isEmpty else { return }
         if topic.isEverywhere {
-            // Every member has held it since it was made, or since it joined with nothing to forget.
+            // All members count as founders: none has ever dropped its replica and forgotten its votes.
             let holders = (membership.voters + membership.learners).sorted()
             for number in topic.partitions.indices {
                 topics[id]?.partitions[number].replicas = holders
                 topics[id]?.partitions[number].founders = holders
-                // Its groups have followed the cluster's members until now: an older target would be history to them.
+                // The groups have followed the cluster's membership so far, and would ignore an older version.
                 topics[id]?.partitions[number].version = index
             }
         }
@@ -304,7 +309,7 @@ public struct ControllerState: Hashable, Sendable {
             .invalidReplicationFactor, "node \(stranger) is no voter of the cluster and can't hold a replica")
     }
 
-    /// Nodes that groups have let go are told to drop their replicas.
+    /// Clears the leaving nodes of groups that reached their target, so that those nodes delete their replicas.
     private mutating func settle(_ groups: [ReachedTarget], _ change: inout Change) {
         let versions = Dictionary(groups.map { ($0.group, $0.version) }, uniquingKeysWith: max)
         for id in topics.keys.sorted() {

@@ -1,6 +1,6 @@
-// Which nodes hold which partitions. The plan is made when a command of the controller is applied, by every member for
-// itself: so it must come out the same everywhere, from nothing but its inputs, and may only change together with the
-// feature level (Docs/Decisions/0013-placement-is-applied.md). Plain arithmetic on small arrays; nodes are numbered.
+// Decides which nodes hold which partitions. Each member computes the plan itself when it applies a controller command,
+// so the algorithm must be deterministic and may change only with the feature level
+// (Docs/Decisions/0013-placement-is-applied.md). Nodes are indexes into small arrays.
 import Raft
 
 /// The nodes that may hold replicas, and what they hold already.
@@ -11,14 +11,14 @@ struct Placement {
     /// Ascending.
     let nodes: [NodeID]
     private let numbers: [NodeID: Int]
-    /// By node; equal numbers stand in one rack.
+    /// The rack number of each node.
     private let racks: [Int]
     private let hasRacks: Bool
     /// Replicas and preferred leaderships of all topics, by node.
     private(set) var held: [Int]
     private(set) var led: [Int]
 
-    /// - Parameter racks: the names where nodes stand; a node without one stands alone.
+    /// A node without a rack name counts as a rack of its own.
     init(nodes: [NodeID], racks names: [NodeID: String]) {
         self.nodes = nodes.sorted()
         numbers = Dictionary(zip(self.nodes, self.nodes.indices)) { first, _ in first }
@@ -33,7 +33,7 @@ struct Placement {
 
     func number(of node: NodeID) -> Int? { numbers[node] }
 
-    /// Counts, or with -1 forgets, what a topic puts on the nodes.
+    /// Adds a topic's replicas to the nodes' load, or subtracts them if `sign` is -1.
     mutating func count(_ topic: [Replicas], by sign: Int = 1) {
         for replicas in topic {
             for node in replicas { held[node] += sign }
@@ -41,14 +41,13 @@ struct Placement {
         }
     }
 
-    /// Gives every partition of one topic as many replicas as it should have and spreads them: evenly over the nodes,
-    /// first those of this topic and then those of all, each partition over as many racks as there are. Moves as few
-    /// replicas as that takes. The topic must not be counted.
+    /// Gives each partition of a topic `factor` replicas in as many racks as possible. Balances this topic's replicas
+    /// over the nodes first, then the total load, with as few moves as needed. The load must not include this topic.
     ///
     /// - Parameters:
-    ///   - topic: where its partitions are; a new one is nowhere.
-    ///   - fixed: so many partitions at the front stay where they are.
-    ///   - seed: spreads equal choices, so that a partition's nodes don't share all their partitions.
+    ///   - topic: the current replicas of each partition; empty for a new partition.
+    ///   - fixed: the number of leading partitions that must not move.
+    ///   - seed: breaks ties, so that the same nodes don't share all their partitions.
     /// - Complexity: O(partitions × replicas × nodes) for each pass, of which a few are made.
     func arranged(_ topic: [Replicas], fixed: Int = 0, factor: Int, seed: UInt64) -> [Replicas] {
         var plan = TopicPlan(topic, fixed: fixed, held: held, led: led, racks: hasRacks ? racks : nil)
@@ -67,14 +66,14 @@ struct Placement {
 /// One topic's replicas while they are being arranged.
 private struct TopicPlan {
     private(set) var topic: [Placement.Replicas]
-    /// Where the partitions are now: what goes anywhere else has to be copied.
+    /// The current placement. A replica on any other node has to be copied.
     private let present: [Placement.Replicas]
     /// Partitions that may change.
     private let movable: Range<Int>
-    /// Of this topic, by node.
+    /// This topic's load, by node.
     private var held: [Int]
     private var led: [Int]
-    /// Of the other topics.
+    /// The other topics' load, by node.
     private let heldElsewhere: [Int]
     private let ledElsewhere: [Int]
     private let racks: [Int]?
@@ -120,7 +119,7 @@ private struct TopicPlan {
         held[node] += 1
     }
 
-    /// Takes replicas away from where there are most, the preferred leader last.
+    /// Removes replicas from the most loaded racks and nodes, but keeps the preferred leader.
     mutating func shrink(_ partition: Int, to count: Int) {
         while topic[partition].count > count {
             let replicas = topic[partition]
@@ -133,7 +132,7 @@ private struct TopicPlan {
         }
     }
 
-    /// Adds replicas where there are fewest.
+    /// Adds replicas on the least loaded racks and nodes.
     mutating func grow(_ partition: Int, to count: Int, seed: UInt64) {
         while topic[partition].count < count {
             let replicas = topic[partition]
@@ -146,8 +145,8 @@ private struct TopicPlan {
         }
     }
 
-    /// Moves replicas that share a rack to racks that hold fewer of the partition, the emptiest node first. Nodes may
-    /// say where they stand when they hold replicas already.
+    /// Moves replicas that share a rack to racks with fewer replicas of the partition, the least loaded node first.
+    /// Needed because a node may report its rack after it got replicas.
     mutating func separate(_ partition: Int) {
         guard racks != nil else { return }
         // Each move leaves fewer pairs in one rack, so it ends.
@@ -177,20 +176,18 @@ private struct TopicPlan {
         return value ^ (value >> 31)
     }
 
-    /// Whether a thing that moves from one node to another makes the load more even: within the topic, or over all
-    /// topics where it is the same within this one.
+    /// Whether moving one replica or leadership improves the topic's balance, or keeps it and improves the total one.
     private static func evens(from: (topic: Int, all: Int), to: (topic: Int, all: Int)) -> Bool {
         from.topic - to.topic >= 2 || from.topic - to.topic == 1 && from.all - to.all >= 2
     }
 
     // MARK: replicas
 
-    /// First by choosing other nodes for replicas that have to be copied anyway, or by keeping another one of those
-    /// that are there; then by copying more.
+    /// Balances the replicas, first with moves that cost no extra copy, then with moves that do.
     mutating func spreadReplicas() {
         for copiesMore in [false, true] {
             var least = leastLoad
-            // Each move makes the sum of squares smaller, so it ends; the bound is for the reader.
+            // Each move lowers the sum of squared loads, so the loop would end without this bound too.
             for _ in 0..<64 {
                 var hasMoved = false
                 for partition in movable {
@@ -208,7 +205,7 @@ private struct TopicPlan {
     private var leastLoad: (topic: Int, all: Int) { (held.min() ?? 0, nodes.map(heldInAll).min() ?? 0) }
 
     /// Moves one replica of a partition to a node that holds fewer, if that helps.
-    /// - Parameter least: see ``leastLoad``. With it most partitions of a nearly even topic are done with at once.
+    /// - Parameter least: ``leastLoad``, which rules out most partitions of a nearly balanced topic at once.
     private mutating func moveOne(of partition: Int, above least: (topic: Int, all: Int), _ copiesMore: Bool) -> Bool {
         let replicas = topic[partition]
         var best: (from: Int, to: Int)?

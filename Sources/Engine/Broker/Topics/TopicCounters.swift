@@ -6,15 +6,16 @@ public import Synchronization
 public final class TopicCounters: Sendable {
     /// Records that this node, as leader, has written to the logs of the topic's partitions.
     public let producedRecords = Atomic<UInt64>(0)
-    /// Bytes of their batches.
+    /// Bytes of the produced batches.
     public let producedBytes = Atomic<UInt64>(0)
     /// Records that this node has read for consumers.
     public let consumedRecords = Atomic<UInt64>(0)
-    /// Bytes of their batches.
+    /// Bytes of the consumed batches.
     public let consumedBytes = Atomic<UInt64>(0)
-    /// Partitions at whose end consumers wait.
+    /// The number of partitions with waiting consumers.
     let awaitedPartitions = Atomic<Int>(0)
 
+    /// Creates counters at zero.
     public init() {}
 
     func countProduced(records: UInt32, bytes: Int) {

@@ -1,31 +1,35 @@
-// A topic as the controller knows it: its partitions, which Raft group each of them is, and which nodes hold it. Plain
-// values; who changes them is ``ControllerState``.
+// A topic as the controller stores it: its partitions, their Raft groups and their nodes. Only ``ControllerState``
+// changes these values.
 public import Cluster
 public import Raft
 
-/// One topic.
+/// The controller's record of one topic.
 public struct TopicRecord: Hashable, Sendable {
-    /// The controller's entry that created it: another topic of the same name has another one.
+    /// The index of the controller entry that created the topic. A recreated topic gets a new id.
     public let id: UInt64
+    /// The topic's name.
     public let name: String
-    /// Replicas that each partition should have, where there are as many voters; 0: one on every member.
+    /// The desired replicas per partition, if the cluster has enough voters; 0: one on every member.
     public internal(set) var replicationFactor: UInt32
+    /// The topic's settings.
     public internal(set) var settings: TopicSettings
-    /// By number.
+    /// The partitions, ordered by number.
     public internal(set) var partitions: [PartitionRecord]
-    /// The partitions' files carry the numbers of their groups, so that a topic that is created anew under its name
-    /// meets none of the old ones. Not so for topics from before feature level 2.
+    /// Whether file names include the group number, so that a recreated topic never finds its predecessor's files.
+    /// False for topics from before feature level 2.
     public let hasNumberedFiles: Bool
 
     /// The internal topic whose partitions coordinate consumer groups.
     public static let consumerGroups = "__consumer_groups"
-    /// Its partitions hold no records: nobody writes to it, and it is not listed.
+    /// Whether this is the consumer groups' topic, which holds no records and is not listed.
     public var isInternal: Bool { name == Self.consumerGroups }
 
+    /// The number of partitions.
     public var partitionCount: UInt32 { UInt32(partitions.count) }
     /// Every member holds every partition.
     public var isEverywhere: Bool { replicationFactor == 0 }
 
+    /// Returns a partition's Raft group; nil if there is no such partition.
     public func group(of partition: UInt32) -> GroupID? {
         partition < partitions.count ? partitions[Int(partition)].group : nil
     }
@@ -35,7 +39,7 @@ public struct TopicRecord: Hashable, Sendable {
         isEverywhere || partition < partitions.count && partitions[Int(partition)].isHeld(by: node)
     }
 
-    /// Who should belong to a partition's group; nil: all members of the cluster.
+    /// Returns a partition's desired membership; nil if it is on every member or does not exist.
     public func target(of partition: UInt32) -> GroupTarget? {
         guard !isEverywhere, partition < partitions.count else { return nil }
         let record = partitions[Int(partition)]
@@ -45,24 +49,28 @@ public struct TopicRecord: Hashable, Sendable {
     }
 }
 
-/// One partition.
+/// The controller's record of one partition.
 public struct PartitionRecord: Hashable, Sendable {
+    /// The Raft group that replicates the partition.
     public let group: GroupID
-    /// Nodes that should hold it, the preferred leader first. Empty where every member does.
+    /// The nodes that should hold a replica, the preferred leader first. Empty if every member holds one.
     public internal(set) var replicas: [NodeID]
-    /// Nodes that hold it until its group has let them go.
+    /// The nodes that keep their replica until the group has removed them.
     public internal(set) var leaving: [NodeID] = []
-    /// Those of the holders that have held it since it was made. Another one may have held it before, and forgotten
-    /// what it promised then: it gets no vote until it has caught up.
+    /// The nodes that have held a replica since the partition was created.
+    ///
+    /// Any other node may have deleted an earlier replica and forgotten its votes, so it can't vote until it has caught
+    /// up.
     public internal(set) var founders: [NodeID]
-    /// The controller's entry that placed it last.
+    /// The index of the controller entry that last placed the partition.
     public internal(set) var version: UInt64
     /// The members with which the group began.
     public let initial: GroupMembership
 
+    /// Whether a node should hold a replica or is still leaving.
     public func isHeld(by node: NodeID) -> Bool { replicas.contains(node) || leaving.contains(node) }
 
-    /// Gives it to other nodes. Those that held it keep it until the group has let them go.
+    /// Reassigns the partition. Former holders keep their replicas until the group has removed them.
     mutating func move(to next: [NodeID], at index: LogIndex) {
         let holders = replicas + leaving
         leaving = Set(holders).subtracting(next).sorted()
@@ -71,7 +79,7 @@ public struct PartitionRecord: Hashable, Sendable {
         version = index
     }
 
-    /// The group has let go the nodes that were leaving.
+    /// Records that the group has removed the leaving nodes.
     mutating func settle() {
         leaving = []
         founders = founders.filter { replicas.contains($0) }

@@ -1,35 +1,40 @@
-// What may be set for one topic, under the names that Kafka's users know. A setting that is not given has its default;
-// what is stored are the given ones only, as numbers. One that this version does not know makes a command unreadable.
+// The settings of a topic, under Kafka's names. Only explicit values are stored, as numbers; the others use their
+// defaults. A setting that this version does not know makes a command unreadable.
 import Base
 public import Cluster
 import SegmentedLog
 
 /// When the records of a topic reach the disks. The raw value is its number in the controller's log and never changes.
 public enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
-    /// Before they are acknowledged.
+    /// Records are synced before they are acknowledged.
     case sync = 0
-    /// Once a second.
+    /// Records are synced once a second.
     case interval = 1
-    /// When the operating system writes them.
+    /// The operating system decides when to write the records.
     case os = 2
 
-    /// As people write it.
+    /// The value's name in topic settings.
     public var name: String { "\(self)" }
 }
 
-/// The settings of one topic that differ from their defaults.
+/// The settings of one topic. Only explicitly set values are stored.
 public struct TopicSettings: Hashable, Sendable {
     /// One setting; the raw value is its number in the controller's log and never changes.
     public enum Key: UInt8, CaseIterable, Hashable, Sendable {
+        /// `retention.ms`: the age at which segments are removed.
         case retentionMilliseconds = 1
+        /// `retention.bytes`: the partition size beyond which the oldest segments are removed.
         case retentionBytes = 2
+        /// `segment.bytes`: the size at which a new segment starts.
         case segmentBytes = 3
+        /// `max.message.bytes`: the maximum size of a record batch.
         case maxMessageBytes = 4
+        /// `segment.ms`: the age at which a new segment starts.
         case segmentMilliseconds = 5
-        /// Needs ``/Cluster/FeatureLevel/topicFlush``.
+        /// `flush`: the ``FlushPolicy``. Needs `FeatureLevel.topicFlush`.
         case flush = 6
 
-        /// As people write it.
+        /// The setting's name, such as `retention.ms`.
         public var name: String {
             switch self {
             case .retentionMilliseconds: "retention.ms"
@@ -41,7 +46,7 @@ public struct TopicSettings: Hashable, Sendable {
             }
         }
 
-        /// What may be given; nil stands for "without a bound", which is written as -1.
+        /// The valid stored values. Users write `unlimited` as -1.
         var range: ClosedRange<UInt64> {
             switch self {
             case .retentionMilliseconds: 1...TopicSettings.unlimited
@@ -53,7 +58,7 @@ public struct TopicSettings: Hashable, Sendable {
             }
         }
 
-        /// A stored value as people write it.
+        /// Formats a stored value for users.
         func text(_ value: UInt64) -> String {
             if self == .flush { return (FlushPolicy(rawValue: value) ?? .sync).name }
             return value == TopicSettings.unlimited ? "-1" : "\(value)"
@@ -64,15 +69,16 @@ public struct TopicSettings: Hashable, Sendable {
         }
     }
 
-    /// Stored for a bound that is lifted.
+    /// The stored value for "no limit".
     static let unlimited: UInt64 = 1 << 62
     /// Records are kept for a week unless a topic says otherwise.
     public static let retentionMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
-    /// A file that is not full is closed after a week, so that a topic with few records can let go of old ones.
+    /// A segment that is not full is closed after a week, so that retention also works for quiet topics.
     public static let segmentMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
 
     private var values: [Key: UInt64] = [:]
 
+    /// Creates settings with all defaults.
     public init() {}
 
     /// A setting's value; nil where the default holds.
@@ -83,21 +89,22 @@ public struct TopicSettings: Hashable, Sendable {
         let value = values[.retentionMilliseconds] ?? Self.retentionMillisecondsDefault
         return value == Self.unlimited ? nil : value
     }
-    /// Bytes that a partition keeps at least before its oldest segments go; nil: all.
+    /// The bytes that a partition keeps at least when old segments are removed for size; nil: no limit.
     public var retentionBytes: UInt64? { values[.retentionBytes].flatMap { $0 == Self.unlimited ? nil : $0 } }
+    /// The size at which a new segment starts; nil for the default.
     public var segmentBytes: UInt64? { values[.segmentBytes] }
     /// How old the first record of a segment may get before another segment is begun, in milliseconds; nil: any age.
     public var segmentMilliseconds: UInt64? {
         let value = values[.segmentMilliseconds] ?? Self.segmentMillisecondsDefault
         return value == Self.unlimited ? nil : value
     }
-    /// Bytes of one record batch.
+    /// The maximum size of a record batch.
     public var maxMessageBytes: Int { Int(values[.maxMessageBytes] ?? UInt64(BrokerLimits.batchBytesMax)) }
 
     /// When records reach the disks.
     public var flush: FlushPolicy { values[.flush].flatMap(FlushPolicy.init(rawValue:)) ?? .sync }
 
-    /// The settings that were given, by name, as people write them.
+    /// The explicitly set values, as names and text.
     public var described: [(name: String, value: String)] {
         Key.allCases.compactMap { key in
             values[key].map { (key.name, key.text($0)) }
@@ -124,19 +131,22 @@ public struct TopicSettings: Hashable, Sendable {
     /// Carries out one change.
     public mutating func apply(_ change: Change) { values[change.key] = change.value }
 
-    /// One setting that is to have a value, or its default.
+    /// Sets one setting, or resets it to its default.
     public struct Change: Hashable, Sendable {
+        /// The setting to change.
         public var key: Key
-        /// Nil: the default.
+        /// The new value; nil resets it to the default.
         public var value: UInt64?
 
+        /// Creates a change without validating the value.
         public init(_ key: Key, _ value: UInt64?) {
             self.key = key
             self.value = value
         }
 
-        /// Reads a setting as people write it.
-        /// - Parameter value: a number, -1 for "without a bound", a word for `flush`, or empty for the default.
+        /// Parses a setting from its name and text.
+        ///
+        /// The text is a number, -1 for no limit, a policy name for `flush`, or empty for the default.
         /// - Throws: `invalidSetting`, which names the setting and what it takes.
         public init(name: String, value text: String) throws(RequestError) {
             guard let key = Key.allCases.first(where: { $0.name == name }) else { throw Self.unknown(name) }
@@ -176,7 +186,7 @@ public struct TopicSettings: Hashable, Sendable {
             return .invalid(.invalidSetting, "there is no setting \"\(name)\"; the settings of a topic are \(names)")
         }
 
-        /// Whether a number that came from outside may stand in the log.
+        /// Whether the value is in the setting's range.
         var isValid: Bool { value.map { key.range.contains($0) } ?? true }
     }
 

@@ -1,5 +1,5 @@
-// How far one group's committed entries have gone into its state machine, and the entries that had to be read back from
-// disk for it. Entries are applied in the order of the log, each once.
+// Tracks how far a group has applied its committed entries, and caches entries read back from disk. Each entry is
+// applied once, in log order.
 import Raft
 import SegmentedLog
 
@@ -23,13 +23,13 @@ struct Applier {
 
     mutating func commit(through index: LogIndex) { committed = max(committed, index) }
 
-    /// An entry was applied, or passed over where the machine needs none but the last.
+    /// Records that an entry was applied, or skipped because the machine needs only the last one.
     mutating func advance(to index: LogIndex) { applied = index }
 
     mutating func beginWorking() { isWorking = true }
     mutating func endWorking() { isWorking = false }
 
-    /// A snapshot takes the place of the state; what was read of the old log is void.
+    /// Drops the entries read from the old log when a snapshot replaces the state.
     mutating func discardFetched() { fetched = FrameBatch() }
 
     /// A committed entry that was read back.

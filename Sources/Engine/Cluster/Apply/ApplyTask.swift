@@ -1,12 +1,12 @@
-// Committed entries of one group on their way into its state machine, on a thread that may block: what reads or writes
-// the store's files, and long runs of inserts. A group has at most one task under way, which keeps its entries in
-// order.
+// Applies committed entries on a thread that may block. Used for commands that touch the store's files and for long
+// runs of inserts. A group runs at most one task at a time, so its entries stay in order.
 
-/// Entries to be applied beside the host's thread.
+/// Entries for a worker thread to apply.
 public struct ApplyTask: @unchecked Sendable {
     // Unchecked: the group hands its machine over with the task, and applies nothing itself until the outcome is back.
     private let machine: any StateMachine
     private let entries: [CommittedEntry]
+    /// The group that the entries belong to.
     public let group: GroupID
 
     init(group: GroupID, machine: any StateMachine, entries: [CommittedEntry]) {
@@ -33,8 +33,9 @@ public struct ApplyTask: @unchecked Sendable {
     }
 }
 
-/// What became of an ``ApplyTask``.
+/// The result of an ``ApplyTask``.
 public struct ApplyOutcome: Sendable {
+    /// The group that submitted the task.
     public let group: GroupID
     /// In order; fewer than the task had after a failure.
     fileprivate(set) var applied: [AppliedEntry] = []
@@ -42,7 +43,7 @@ public struct ApplyOutcome: Sendable {
     fileprivate(set) var failure: StateMachineFailure?
 }
 
-/// An entry that the state machine has applied, and what its proposers are answered.
+/// An applied entry with the answers for its proposers.
 struct AppliedEntry: Sendable {
     var index: UInt64
     var term: UInt64

@@ -1,5 +1,5 @@
-// Who waits until an entry is the newest one applied, with no entry half done. Whoever compares replicas takes a
-// snapshot of their state in such a moment. Bounded, and each with a deadline.
+// Callbacks that run right after a given entry is applied, before the next one starts. Replica comparison takes its
+// snapshot of the state at that point. The number of waiters is bounded, and each has a deadline.
 import Raft
 
 struct ApplyWaiter {
@@ -10,7 +10,7 @@ struct ApplyWaiter {
 }
 
 struct ApplyWaiters {
-    /// Those that may wait in one group.
+    /// The maximum number of waiters per group.
     static let countMax = 64
 
     private var waiters: [ApplyWaiter] = []
@@ -22,14 +22,14 @@ struct ApplyWaiters {
 
     mutating func append(_ waiter: ApplyWaiter) { waiters.append(waiter) }
 
-    /// Takes out those whose entry is applied.
+    /// Removes and returns the waiters whose entry is applied.
     mutating func drain(applied: LogIndex) -> [ApplyWaiter] {
         guard !waiters.isEmpty else { return [] }
         defer { waiters.removeAll { $0.index <= applied } }
         return waiters.filter { $0.index <= applied }
     }
 
-    /// Takes out those whose time is over, all of them at the time `.max`.
+    /// Removes and returns the expired waiters. Pass `.max` to get all.
     mutating func drainExpired(now: UInt64) -> [ApplyWaiter] {
         guard !waiters.isEmpty else { return [] }
         defer { waiters.removeAll { $0.deadline <= now } }

@@ -1,21 +1,21 @@
-// What replicated state has to offer its host. Entries are applied in log order once they are committed, by one thread
-// at a time: the host's, or a worker that the host has handed the machine to. A machine must be deterministic: no
-// clock, no randomness, no hash order, so that replicas stay equal.
+// The interface between replicated state and its host. Committed entries are applied in log order by one thread at a
+// time: the host's thread or a worker. A machine must be deterministic (no clock, randomness or hash order), so that
+// replicas stay equal.
 public import Raft
 public import SegmentedLog
 
 /// A committed entry on its way into a state machine.
 public struct CommittedEntry {
-    /// Its place in the log.
+    /// The entry's log index.
     public var index: LogIndex
     /// The term of the leader that proposed it.
     public var term: Term
-    /// What its frame says of it.
+    /// The header of the entry's frame.
     public var header: FrameHeader
     /// The command, or the records.
     public var payload: ArraySlice<UInt8>
 
-    /// An entry as the log holds it.
+    /// Creates an entry from a log frame.
     public init(header: FrameHeader, payload: ArraySlice<UInt8>) {
         index = header.index
         term = header.term
@@ -26,11 +26,11 @@ public struct CommittedEntry {
 
 /// The place in the log that a command gets when it is proposed.
 public struct LogPlace: Hashable, Sendable {
-    /// Of the entry that will hold it.
+    /// The index of the entry that will hold the command.
     public var index: LogIndex
-    /// Of the leader that proposes it.
+    /// The term of the proposing leader.
     public var term: Term
-    /// Offset of its first record, where entries hold records.
+    /// The offset of the command's first record, in logs that hold records.
     public var baseOffset: UInt64
 
     /// The place of an entry that is about to be proposed.
@@ -41,102 +41,107 @@ public struct LogPlace: Hashable, Sendable {
     }
 }
 
-/// What becomes of a command that a leader could propose.
+/// A state machine's decision about a command that the leader is about to propose.
 public enum Admission: Sendable {
+    /// Append the command to the log.
     case propose
-    /// It is answered at once, and not proposed: with what holds whoever leads.
+    /// Answer at once without proposing. The answer must be valid no matter which node leads.
     case answer(Result<UInt64, RequestError>)
-    /// It does not fit what this node knows. That is told only when a majority has confirmed that the node still leads:
-    /// another leader may have written what is missing.
+    /// Refuse the command because it conflicts with this node's state.
+    ///
+    /// The refusal waits until a majority confirms this leader: another leader may have written the missing data.
     case refuse(RequestError)
-    /// The same command is on its way as this entry, and gets the same answer.
+    /// The command duplicates the pending entry at this index and gets that entry's answer.
     case follow(LogIndex)
-    /// Nobody can tell yet. It is asked about again in a moment, and what came after it waits behind it.
+    /// The machine can't decide yet. The host asks again shortly; later commands wait behind this one.
     case wait
 }
 
 /// Replicated state on top of one group's log.
 ///
-/// What prepares commands for the log (``validate(_:)``, ``grows(by:)``, ``admit(_:at:)``, ``withdraw(from:)``,
-/// ``join(_:)``,
-/// ``answerCount(of:)``, ``stamp(_:baseOffset:term:)``, ``recordCount(of:)``), ``needsBackpressure``, ``startOffset``
-/// and ``discard(before:)`` are called on the host's thread at any time, also while a worker applies.
+/// The host's thread may call these members at any time, even while a worker applies entries: ``validate(_:)``,
+/// ``grows(by:)``, ``admit(_:at:)``, ``withdraw(from:)``, ``join(_:)``, ``answerCount(of:)``,
+/// ``stamp(_:baseOffset:term:)``, ``recordCount(of:)``, ``needsBackpressure``, ``startOffset`` and
+/// ``discard(before:)``.
 public protocol StateMachine: AnyObject {
     /// The kind of frame that its commands travel in.
     var frameKind: FrameKind { get }
 
-    /// Everything up to here is in the machine's own durable state: replay starts after it.
+    /// The last entry that the machine's durable state covered at startup. Replay starts after it.
     var appliedAtStart: LogIndex { get }
 
     /// Whether replay has to visit every entry, or only needs the last committed one (a partition, whose log is the
     /// data).
     var replay: ReplayMode { get }
 
-    /// What is wrong with a command that is about to be proposed, whoever sent it; nil: every replica can read it.
-    /// Anything that this accepts must apply without a failure.
+    /// Checks a command before it is proposed. An accepted command must apply without a failure.
+    /// - Returns: the problem, or nil if every replica can read the command.
     func validate(_ payload: [UInt8]) -> RequestError?
 
-    /// Whether a command stores something. While the leader's disk is nearly full it refuses those; a follower without
-    /// room drops them.
+    /// Returns whether a command stores data. A leader with a nearly full disk refuses such commands; a follower with a
+    /// full disk drops them.
     func grows(by payload: [UInt8]) -> Bool
 
-    /// Judges a command that this node, which leads, could propose: it may be in the log already. Commands are asked
-    /// about in the order in which they get into the log. Only for machines that do not join commands.
-    /// - Parameter place: where it gets when the answer is ``Admission/propose``.
+    /// Decides whether the leader proposes a command, which may already be in the log.
+    ///
+    /// The host calls this in log order. `place` is the command's position if the answer is ``Admission/propose``. Only
+    /// machines that do not join commands may implement it.
     func admit(_ payload: [UInt8], at place: LogPlace) -> Admission
 
-    /// Commands that were admitted were not proposed after all: those with a place at `index` or behind it.
+    /// Forgets the commands admitted at `index` or later, because they were not proposed after all.
     func withdraw(from index: LogIndex)
 
     /// Joins commands that arrived together into one entry. The default keeps each in an entry of its own.
     func join(_ commands: [[UInt8]]) -> [UInt8]?
 
-    /// How many answers a command gets, as a part of an entry: that many are its own before those of the next command
-    /// begin. 1 for one that can't be read.
+    /// Returns the number of answers that a command takes up in a joined entry; 1 for an unreadable command.
     func answerCount(of payload: [UInt8]) -> UInt32
 
     /// Writes position-dependent fields into a payload before it is framed (a record batch's base offset).
     func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: Term)
 
-    /// Records in the payload, which take as many offsets; 0 for commands.
+    /// Returns the number of records in the payload, each of which takes one offset; 0 for commands.
     func recordCount(of payload: [UInt8]) -> UInt32
 
-    /// Whether the host's thread may apply an entry: short work in memory that can't touch the disk.
-    /// - Parameter bytes: what this turn has applied of the group before.
+    /// Returns whether the host's thread may apply an entry: it must be quick and must not touch the disk.
+    ///
+    /// `bytes` is the size of the group's entries already applied in this turn.
     func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool
 
-    /// Applies one entry and returns what its proposer is told: a number (first sequence, base offset), or a refusal
-    /// that is the same on every replica. Throwing means that this replica can't go on; see
-    /// ``StateMachineFailure/scope``.
+    /// Applies one entry.
+    /// - Returns: the proposer's answer: a number (first sequence, base offset), or a refusal that is the same on every
+    ///   replica.
+    /// - Throws: if this replica can't continue; see ``StateMachineFailure/scope``.
     func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError>
 
-    /// What each command of the entry applied last is answered, by its place in the entry; empty when that is the
-    /// entry's result plus the place.
+    /// The answer to each command of the last applied entry, by position. If empty, each answer is the entry's result
+    /// plus the position.
     var answers: [Result<UInt64, RequestError>] { get }
 
-    /// A committed entry that is none of the machine's own (a no-op, a change of the members). The default only notes
-    /// where it stands.
+    /// Receives a committed entry of another frame kind, such as a no-op or a membership change. The default calls
+    /// ``advance(to:)``.
     func observe(_ entry: CommittedEntry)
 
-    /// Where a committed entry stands that is none of the machine's own, or the last one of a log whose entries needn't
-    /// be visited one by one (``ReplayMode/lastEntry``).
+    /// Moves the machine's position to an entry without applying it: an entry of another frame kind, or the last entry
+    /// in ``ReplayMode/lastEntry``.
     func advance(to header: FrameHeader)
 
-    /// Its followers are asked for what was just committed, and should have it at once. Those of other machines have it
-    /// a tick later at most.
+    /// Whether clients read from followers, which should then learn of each commit at once. Otherwise followers learn
+    /// of it up to one tick later.
     var isReadOnFollowers: Bool { get }
 
-    /// The first offset whose record is not removed, by entries that are applied; 0 where none ever is.
+    /// The first offset that no applied entry has removed; 0 if the machine never removes records.
     var startOffset: UInt64 { get }
 
-    /// The leader has applied the removal of all records in front of `offset`, and this replica may not get that entry
-    /// for want of room. It may give up those that it has.
+    /// Allows the replica to delete its records before `offset`.
+    ///
+    /// The leader has applied that removal, but a full disk may keep this replica from receiving the entry.
     func discard(before offset: UInt64)
 
     /// Called after a batch of entries was applied.
     func didApply(through index: LogIndex)
 
-    /// The machine's files, when it has files of its own that can be sent to another member: then its log is cut too.
+    /// The machine's files, if they can be sent to another member as a snapshot. Only then is the log trimmed.
     var snapshotStore: (any SnapshotStore)? { get }
 
     /// The machine's files were replaced by those of a received snapshot, which covers everything up to `index`.
@@ -145,17 +150,19 @@ public protocol StateMachine: AnyObject {
     /// True when the machine wants no more proposals for the moment (its background work is behind).
     var needsBackpressure: Bool { get }
 
-    /// Nanoseconds for which the machine wants writers held back, on account of what it applied since the last call.
+    /// Returns how long to throttle writers, in nanoseconds, for the entries applied since the last call.
     func takeWriteDelay() -> UInt64
 }
 
-/// What a state machine sees of the log after a start.
+/// The entries that a state machine needs from the log after a restart.
 public enum ReplayMode: Sendable {
+    /// The machine applies every committed entry.
     case everyEntry
+    /// The machine needs only the last committed entry, because the log itself is its data.
     case lastEntry
 }
 
-/// The machine can't go on.
+/// An error after which a state machine can't continue.
 public struct StateMachineFailure: Error, Sendable, CustomStringConvertible {
     /// What happened, and what to do.
     public var description: String
@@ -169,27 +176,48 @@ public struct StateMachineFailure: Error, Sendable, CustomStringConvertible {
     }
 }
 
-/// For machines that have no use for a requirement.
+/// Default implementations.
 extension StateMachine {
+    /// By default, replay visits every entry.
     public var replay: ReplayMode { .everyEntry }
+    /// By default, the host's thread applies every entry.
     public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { true }
+    /// By default, every command is valid.
     public func validate(_ payload: [UInt8]) -> RequestError? { nil }
+    /// By default, no command counts as storing data.
     public func grows(by payload: [UInt8]) -> Bool { false }
+    /// By default, every command is proposed.
     public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission { .propose }
+    /// Does nothing by default.
     public func withdraw(from index: LogIndex) {}
+    /// By default, each command gets its own entry.
     public func join(_ commands: [[UInt8]]) -> [UInt8]? { nil }
+    /// By default, each command gets one answer.
     public func answerCount(of payload: [UInt8]) -> UInt32 { 1 }
+    /// By default, the payload stays unchanged.
     public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: Term) {}
+    /// By default, commands hold no records.
     public func recordCount(of payload: [UInt8]) -> UInt32 { 0 }
+    /// By default, the answers follow from the entry's result.
     public var answers: [Result<UInt64, RequestError>] { [] }
+    /// By default, only advances the machine's position.
     public func observe(_ entry: CommittedEntry) { advance(to: entry.header) }
+    /// Does nothing by default.
     public func advance(to header: FrameHeader) {}
+    /// By default, followers learn of each commit at once.
     public var isReadOnFollowers: Bool { true }
+    /// By default, no record is ever removed.
     public var startOffset: UInt64 { 0 }
+    /// Does nothing by default.
     public func discard(before offset: UInt64) {}
+    /// Does nothing by default.
     public func didApply(through index: LogIndex) {}
+    /// By default, the machine never blocks proposals.
     public var needsBackpressure: Bool { false }
+    /// By default, writers are never throttled.
     public func takeWriteDelay() -> UInt64 { 0 }
+    /// By default, the machine has no files to send.
     public var snapshotStore: (any SnapshotStore)? { nil }
+    /// Does nothing by default.
     public func didInstallSnapshot(through index: LogIndex) {}
 }

@@ -1,6 +1,6 @@
-// Committed entries on their way into the state machine: in log order, from memory when they are there and from disk
-// when they are not (after a restart). Short work in memory is done here, on the host's thread; everything else by a
-// worker, so that no store ever delays ticks and messages (Docs/Decisions/0012-apply-beside-the-host.md).
+// Applies committed entries in log order, from memory or (after a restart) from disk. The host's thread applies quick
+// in-memory commands. A worker applies all others, so that a store never delays ticks and messages
+// (Docs/Decisions/0012-apply-beside-the-host.md).
 import Raft
 import SegmentedLog
 
@@ -12,8 +12,8 @@ extension Group {
 
     /// Applies what is committed. Returns true when there is more to do at once.
     func applyCommitted() throws(StateMachineFailure) -> Bool {
-        // Only what is on this node's own disk: the store may persist its applied index, and a log that ends before it
-        // would have forgotten entries that the store already holds.
+        // Apply only locally durable entries. The store may persist its applied index, and after a crash the log must
+        // not end before that index.
         let target = min(applier.committed, core.durableIndex)
         let before = applier.applied
         guard before < target, !applier.isWorking, !expectsInstall else { return false }
@@ -68,11 +68,11 @@ extension Group {
         }
     }
 
-    // MARK: beside the host
+    // MARK: applying on a worker
 
-    /// Has a worker apply an entry and those of its kind behind it.
+    /// Hands `first` and the following entries of the same kind to a worker.
     private func submitEntries(from first: CommittedEntry, through target: LogIndex) {
-        // Whoever waits for an entry finds the state as it was then.
+        // Stop at the next awaited entry: its waiter must see the state as of that entry.
         let last = min(target, waiters.nextIndex ?? .max)
         var entries = [first]
         var bytes = first.payload.count
@@ -103,7 +103,7 @@ extension Group {
         resumeSnapshot()
     }
 
-    /// Takes over what the store asked for since the last time. Followers have no proposals to delay.
+    /// Throttles proposals by the delay that the store asked for. Followers have no proposals to delay.
     private func throttleProposals(by owed: UInt64) {
         guard owed > 0, core.role == .leader else { return }
         HostCounters.add(proposals.throttle(by: owed, now: context.now), to: context.counters.throttledNanoseconds)
@@ -113,7 +113,7 @@ extension Group {
     private func fetchCommitted(from index: LogIndex, through target: LogIndex) {
         guard !applier.isFetching else { return }
         applier.beginFetching()
-        // What memory holds is applied from there, so that its proposers are answered.
+        // Entries in memory are applied from there, so that their proposers get answers.
         var end = log.firstInMemory.map { min(target, $0 - 1) } ?? target
         // Changes of the members have to be visited one by one.
         if machine.replay == .lastEntry, let change = core.configurationEntries.first { end = min(end, change) }
@@ -132,10 +132,10 @@ extension Group {
         }
         switch result.fetch.purpose {
         case .replication:
-            // Frames of before a truncation or a snapshot may be void by now.
+            // A truncation or a snapshot may have made these frames obsolete.
             let isCurrent = result.frames.headers.last.map { core.term(at: $0.index) == $0.term } ?? false
             log.finishRead(result.frames, isCurrent: result.failure == nil && isCurrent)
-            // What can't be read now is not asked for again at once.
+            // After a failed read, pause before the next one.
             if result.failure == nil { step(.entriesAvailable) } else { log.pauseReading(now: context.now) }
         case .apply:
             // A snapshot may have come in between, and taken the entries away.
@@ -148,7 +148,7 @@ extension Group {
         }
     }
 
-    /// A machine whose log is its data goes on behind the newest committed entry.
+    /// Skips to the last of `frames`, for a machine whose log is its data.
     private func skip(to frames: FrameBatch) throws(StateMachineFailure) {
         guard let header = frames.headers.last, header.index > applier.applied, header.index <= applier.committed else {
             return
@@ -163,7 +163,7 @@ extension Group {
         wakeWaiters()
     }
 
-    /// Called with every tick: followers that could not be served are looked at again after a pause.
+    /// Retries failed reads for followers once the pause is over. Called on every tick.
     func resumeReading() {
         if log.resumesReading(now: context.now) { step(.entriesAvailable) }
     }

@@ -1,9 +1,9 @@
-// One group's members: changes on their way into its log and out of it.
+// Proposes and applies a group's membership changes.
 import Raft
 import SegmentedLog
 
 extension Group {
-    /// A committed change of the members has its turn in the log.
+    /// Applies a committed membership change.
     func applyMembership(_ payload: ArraySlice<UInt8>, at index: LogIndex) throws(StateMachineFailure) {
         guard let change = ConfigurationCodec.decodeChange(payload) else {
             throw StateMachineFailure(
@@ -16,16 +16,16 @@ extension Group {
         step(.configurationApplied(change.change))
     }
 
-    /// Who should belong to the group: the nodes that it was given, or all members of the cluster.
+    /// The desired members: the group's assigned nodes, or else all members of the cluster.
     func target(orElse all: GroupTarget) -> GroupTarget { members.assigned ?? all }
 
-    /// Does the next step towards the desired members, if this node leads.
+    /// Takes the next step towards the desired members, if this node leads.
     /// - Parameters:
-    ///   - all: what a group wants that was given no nodes of its own.
-    ///   - mayRemove: a removal may be proposed already.
-    ///   - mayAdd: another replica may begin to fill up.
-    ///   - isGone: a node has left the cluster.
-    /// - Returns: true when a new replica begins to fill up.
+    ///   - all: the target of a group without assigned nodes.
+    ///   - mayRemove: whether a removal may be proposed yet.
+    ///   - mayAdd: whether another replica may start to catch up.
+    ///   - isGone: tells whether a node has left the cluster.
+    /// - Returns: true if the step adds a replica.
     func reconcile(orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool) -> Bool {
         guard core.role == .leader, !isTransferring else { return false }
         let target = target(orElse: all)
@@ -44,7 +44,7 @@ extension Group {
         return false
     }
 
-    /// This leader fills up a replica that is going to vote. One whose node is down does not count.
+    /// Whether a future voter is catching up from this leader. A learner whose node is down does not count.
     func isFillingReplica(orElse all: GroupTarget) -> Bool {
         guard core.role == .leader, !core.configuration.learners.isEmpty else { return false }
         let target = target(orElse: all)
@@ -54,9 +54,9 @@ extension Group {
         }
     }
 
-    /// The target, when this node leads, the group has reached it, and nodes wait to be told that they may go. Every
-    /// voter has the last change by then, and has heard for a while that it is committed: one that did not know would
-    /// seek votes of those who have deleted theirs.
+    /// The target, if this node leads, the group has reached it, and leaving nodes wait to delete their replicas. Every
+    /// voter must have the last change and enough time to learn of its commit. Otherwise a voter could ask deleted
+    /// replicas for votes.
     var reachedTargetWithLeavers: GroupTarget? {
         guard core.role == .leader, let target = members.assigned, !target.leaving.isEmpty, members.hasReached(target),
             context.now >= members.reachedAt + MembershipReconciler.settledTime,
@@ -65,9 +65,9 @@ extension Group {
         return target
     }
 
-    /// Hands leadership to the member that should have it, once this node has led for a while and that member has
-    /// nearly everything. One that does not take it is asked again after as long a while.
-    /// - Returns: true when it has begun to.
+    /// Transfers leadership to the preferred leader once this node has led for `delay` and that member has nearly
+    /// caught up. A failed transfer is retried after the same delay.
+    /// - Returns: true if a transfer started.
     func yieldToPreferredLeader(after delay: UInt64, isAlive: (NodeID) -> Bool) -> Bool {
         guard core.role == .leader, !isTransferring, let preferred = members.assigned?.preferredLeader,
             preferred != core.id, context.now >= ledSince + delay, core.voters.contains(preferred), isAlive(preferred),
@@ -92,14 +92,14 @@ extension Group {
         absorb(frames: frames)
     }
 
-    /// Who should lead after this node, of those that stay.
+    /// The best successor among the voters that stay in the group.
     func successor(for target: GroupTarget) -> NodeID? {
         core.successor { target.version == 0 || target.voters.contains($0) }
     }
 
     // MARK: handing over
 
-    /// Leadership is on its way to another node: proposals wait for what comes of it.
+    /// Whether a leadership transfer is in progress. Proposals wait for its outcome.
     var isTransferring: Bool { core.transferTarget != nil }
 
     /// Nobody needs this node for the group any more. A sole voter has nobody to hand over to.

@@ -1,5 +1,4 @@
-// From clients' commands to log entries: everything that came in one turn is checked, joined, framed and proposed as
-// one.
+// Turns clients' commands into log entries. The commands of one turn are checked, joined, framed and proposed together.
 import Raft
 import SegmentedLog
 
@@ -9,7 +8,7 @@ extension Group {
     /// Bytes of one command; a larger one is refused before it reaches the log.
     static let commandBytesMax = 32 * 1024 * 1024
 
-    /// What is proposed now gains by going together: a log write is under way, or many commands wait for their quorum.
+    /// Whether lingering pays off: a log write is in progress, or many commands wait for a quorum.
     private var isBusyWriting: Bool { log.isWriting || writes.count >= ProposalQueue.lingerCommands }
 
     /// Proposals lingered, and nothing is left to wait for: neither the writes before them nor the store.
@@ -18,7 +17,7 @@ extension Group {
             && !machine.needsBackpressure && !isTransferring
     }
 
-    /// Proposes everything that waits. Returns what this node can't propose because it does not lead.
+    /// Proposes the queued commands. If this node does not lead, returns them instead.
     func proposeWaiting() -> [Proposal] {
         guard !proposals.isEmpty else { return [] }
         guard core.role == .leader else { return proposals.drain() }
@@ -53,15 +52,14 @@ extension Group {
         return []
     }
 
-    /// Asks the state machine what becomes of commands; what it answers at once is done with, and what it can't judge
-    /// yet goes back into the queue.
-    /// - Returns: those to be proposed, and those that get the answer of an entry that is on its way.
+    /// Asks the state machine to admit each command. Commands that it can't judge yet go back into the queue.
+    /// - Returns: the commands to propose, and the duplicates that share the answer of a pending entry.
     private func admit(
         _ proposals: [Proposal]
     ) -> (admitted: [Proposal], followers: [(index: LogIndex, proposal: Proposal)]) {
         var place = LogPlace(index: core.lastIndex + 1, term: core.term, baseOffset: log.nextOffset)
         var followers: [(index: LogIndex, proposal: Proposal)] = []
-        // Nil while all were let through, as nearly always.
+        // Stays nil while every command is admitted, which is the common case.
         var admitted: [Proposal]?
         for (position, proposal) in proposals.enumerated() {
             let isCommand = proposal.frameKind == nil
@@ -100,17 +98,17 @@ extension Group {
             request.accepted(at: context.now, timeout: proposal.deadline - min(proposal.deadline, context.now)))
     }
 
-    /// Has proposals wait for entries that are on their way.
+    /// Makes duplicates wait for the pending entries whose answers they share.
     private func follow(_ followers: [(index: LogIndex, proposal: Proposal)]) {
         for (index, proposal) in followers {
             var proposal = proposal
-            // They are counted with the entry's own.
+            // The original entry already counts these operations.
             proposal.operations = 0
             writes.append(PendingWrites.Entry(index: index, term: core.term, proposals: [(0, proposal)]))
         }
     }
 
-    /// What was committed can't be taken back, so what no replica could apply is refused before it is proposed.
+    /// Refuses a command that no replica could apply, because a commit can't be undone.
     private func refuseUnreadable(_ proposal: Proposal) -> Bool {
         let problem: RequestError?
         if proposal.payload.count > Self.commandBytesMax {
@@ -124,7 +122,7 @@ extension Group {
         return problem != nil
     }
 
-    /// What is left of a disk that is nearly full is for commands that remove something.
+    /// Refuses a command that stores data while the disk is nearly full. The remaining space is kept for deletions.
     private func refuseGrowth(_ proposal: Proposal) -> Bool {
         guard context.isDiskLow, proposal.frameKind == nil, machine.grows(by: proposal.payload) else { return false }
         proposal.answer(
@@ -135,10 +133,10 @@ extension Group {
     }
 
     private struct JoinedEntry {
-        /// Nil: the state machine's.
+        /// Nil means the state machine's frame kind.
         var kind: FrameKind?
         var payload: [UInt8]
-        /// With the place of each one's first answer in the entry.
+        /// Each proposal with the position of its first answer in the entry.
         var proposals: [(offset: UInt64, proposal: Proposal)]
     }
 

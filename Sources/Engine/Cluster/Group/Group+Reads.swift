@@ -1,12 +1,12 @@
-// One group's reads: all that came in one turn ask for one confirmation, or are answered by the leader's lease.
+// A group's reads. The reads of one turn share one ReadIndex confirmation, or use the leader's lease.
 import Raft
 
 extension Group {
     /// Asks for confirmation of the reads that came in this turn.
     func confirmReads() {
         guard reads.hasWaiting else { return }
-        // Each of them was in the inbox before this turn's time was taken, at which the lease holds; whatever state is
-        // read from here on covers that moment.
+        // These reads arrived before the turn read the clock. A lease that holds at that time therefore covers all of
+        // them.
         let (byLease, byQuorum) = reads.drain(holdsLease: core.holdsLease)
         if !byLease.isEmpty {
             HostCounters.add(UInt64(byLease.count), to: context.counters.leaseReads)

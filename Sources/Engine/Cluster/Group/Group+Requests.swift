@@ -1,10 +1,9 @@
-// Everybody who waits for something of a group: answered when it is there, when the time is over, and when the group
-// ends.
+// Answers a group's waiting requests when they complete, when they time out, and when the group closes.
 import Raft
 
 extension Group {
-    /// Calls `body` as soon as `index` is applied, with the index that is applied then. The state machine is as of that
-    /// entry while `body` runs, so a worker that has it is waited for.
+    /// Calls `body` with the applied index once `index` is applied. The state machine must not change while `body`
+    /// runs, so the call waits for a running worker.
     func whenApplied(
         _ index: LogIndex, deadline: UInt64, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
     ) {
@@ -47,10 +46,10 @@ extension Group {
         }
     }
 
-    /// Answers everybody who waits: the group ends here.
+    /// Fails all waiting requests because the group closes on this node.
     /// - Parameters:
-    ///   - refusal: for what was not proposed, and is not going to be.
-    ///   - unknown: why nobody can tell what becomes of the rest.
+    ///   - refusal: the error for commands that were not proposed.
+    ///   - unknown: the reason given for proposed commands, whose outcome is unknown.
     func failRequests(_ refusal: RequestError, unknown: String) {
         proposals.drain().fail(refusal)
         for entry in writes.drain() { entry.fail(.unknown(unknown)) }

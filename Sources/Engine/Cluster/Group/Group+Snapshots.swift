@@ -1,5 +1,5 @@
-// What a group does with its snapshots: passes on messages, ticks and outcomes to the parts of a transfer, and carries
-// out what they ask for.
+// Passes messages, ticks and task outcomes to a group's snapshot sender, receiver and log trimmer, and carries out
+// their effects.
 import Base
 import Raft
 import SegmentedLog
@@ -7,7 +7,7 @@ import SegmentedLog
 extension Group {
     /// A received snapshot is taking the place of log and state: nothing may be applied.
     var isInstalling: Bool { snapshots?.receiver.isInstalling == true }
-    /// The same, or is about to.
+    /// Whether a snapshot is being installed or waits to be.
     var expectsInstall: Bool { isInstalling || snapshots?.postponed != nil }
 
     private var leadership: SnapshotSender.Leadership? {
@@ -17,7 +17,7 @@ extension Group {
             isTrimming: snapshots.trimmer.isTrimming)
     }
 
-    /// Members need entries that the log no longer has.
+    /// Queues snapshots for members that need entries the log no longer has.
     func sendSnapshots(to peers: [NodeID]) {
         guard snapshots != nil else {
             // Nothing drops entries of such a group, so nobody can need this.
@@ -38,7 +38,7 @@ extension Group {
             return
         }
         var effects = SnapshotEffects()
-        // Read before, as below: `snapshots` is being changed while the arguments of such a call are made.
+        // Read this first: its getter reads `snapshots`, which the call below mutates.
         let leadership = leadership
         snapshots?.sender.tick(now: context.now, leadership: leadership, into: &effects)
         snapshots?.receiver.tick(now: context.now, into: &effects)
@@ -101,14 +101,14 @@ extension Group {
         carryOut(effects)
     }
 
-    /// No worker has the state machine any more.
+    /// Resumes an installation that waited for a worker to return the state machine.
     func resumeSnapshot() {
         guard let outcome = snapshots?.postponed else { return }
         snapshots?.postponed = nil
         finished(outcome)
     }
 
-    /// The connection to a member broke: what runs with it is given up; received files stay for the next try.
+    /// Abandons transfers with a lost peer. Received files stay for the next attempt.
     func abandonSnapshots(with peer: NodeID) {
         snapshotsDue = 0
         var effects = SnapshotEffects()
@@ -130,7 +130,7 @@ extension Group {
 
     // MARK: the log's beginning
 
-    /// There may be something to cut though nothing was applied.
+    /// Makes the trimmer check the log again although nothing was applied.
     func resumeTrimming() { noteSnapshotWork() }
 
     /// The next tick may find something to do.
@@ -172,22 +172,22 @@ extension Group {
         snapshots?.source.counters.noteCompaction()
     }
 
-    // MARK: the switch to a received snapshot
+    // MARK: installing a snapshot
 
-    /// The core wants the snapshot: the log in memory is forgotten, and the rest is done by the log writer.
+    /// Drops the in-memory log after the core accepted a snapshot. The log writer installs the files.
     func beginInstalling(_ point: SnapshotPoint) {
         guard let (install, nextOffset) = snapshots?.receiver.beginInstalling(point) else {
             preconditionFailure("only a group with files of its own can receive a snapshot")
         }
         applier.discardFetched()
-        // Whether these are part of the snapshot nobody here can tell.
+        // This node can't tell whether the snapshot includes these writes.
         for entry in writes.drain(through: point.index) {
             entry.fail(.unknown("the node fell behind and received a snapshot"))
         }
         log.install(install, at: point, nextOffset: nextOffset)
     }
 
-    /// Log and state are those of the snapshot, durably.
+    /// Updates the group once the installed snapshot is durable.
     func finishInstalling(_ point: SnapshotPoint) {
         var effects = SnapshotEffects()
         guard let membership = snapshots?.receiver.finishInstalling(into: &effects) else { return }

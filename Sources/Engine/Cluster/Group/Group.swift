@@ -1,7 +1,6 @@
-// One Raft group on this node: its core, and the parts that carry out what the core asks for. Each part owns its state;
-// the group passes effects from one to the next. Every step of the core is followed by `absorb`, which turns what the
-// core asked for into log writes, messages and answers, in the order that the core's contract demands. Lives on the
-// host's thread and does no I/O itself.
+// One Raft group on this node: its core and the parts that carry out the core's output. Each part owns its state; the
+// group passes effects between them. After each step, `absorb` turns the output into log writes, messages and answers,
+// in the order that the core's contract demands. Runs on the host's thread and does no I/O.
 import Raft
 import SegmentedLog
 
@@ -29,12 +28,12 @@ final class Group {
     var ready = Ready()
     /// When this node last began to lead the group, or to hand it over, on the host's clock.
     private(set) var ledSince: UInt64 = 0
-    /// Its log is damaged, and the host looks again whether the replica can be rebuilt.
+    /// The log is damaged, and the host periodically checks whether the replica can be rebuilt.
     private var isDamageWatched = false
-    /// What the host's observer was last told.
+    /// The status last sent to the host's observer.
     private var publishedStatus: GroupStatus?
     private var hasNewLeadership = true
-    /// Who led when people were last told.
+    /// The leader last reported to the operator.
     private var announcedLeader: NodeID?
 
     init(
@@ -47,7 +46,7 @@ final class Group {
         self.core = core
         self.context = context
         members = GroupMembers(history: history)
-        // More is committed than applied where the log itself proves it: nobody leads before that is applied.
+        // The log may prove a commit index above the applied one. The node must apply up to it before it can lead.
         applier = Applier(applied: machine.appliedAtStart, committed: core.commitIndex)
         reads = ReadQueue(contextSeed: contextSeed)
         snapshots = machine.snapshotStore.map { store in
@@ -60,7 +59,7 @@ final class Group {
         }
     }
 
-    /// - Returns: false when somebody watches the damage already: many reads may meet it.
+    /// - Returns: false if the damage is already watched. Many reads may hit the same damage.
     func beginWatchingDamage() -> Bool {
         defer { isDamageWatched = true }
         return !isDamageWatched
@@ -68,15 +67,16 @@ final class Group {
 
     func endWatchingDamage() { isDamageWatched = false }
 
-    /// One input to the core, then everything that follows from it.
-    /// - Parameter frames: the frames behind a received append's entries.
+    /// Feeds one input to the core and carries out its output.
+    /// - Parameter frames: the frames of a received append's entries.
     func step(_ input: Input, frames: FrameBatch? = nil) {
         core.step(input, log: log.view, into: &ready)
         context.schedule.touch(self)
         absorb(frames: frames)
     }
 
-    /// The node stood still. Nothing follows from it at once: what arrived meanwhile comes first.
+    /// Tells the core that the process was paused. No output is processed yet: messages that arrived meanwhile come
+    /// first.
     func pause() {
         core.step(.paused, log: EmptyLogView(), into: &ready)
     }
@@ -137,8 +137,8 @@ final class Group {
         members.truncate(from: index)
     }
 
-    /// Storage has everything up to a receipt: tells the core and releases what waited.
-    /// - Returns: whether entries or a hard state were among it.
+    /// Reports a storage receipt to the core and releases the messages and answers that waited for it.
+    /// - Returns: whether the receipt covered entries or a hard state.
     func stored(_ receipt: StorageReceipt) -> Bool {
         let releases = log.complete(through: receipt.sequence)
         for release in releases {
@@ -167,7 +167,7 @@ final class Group {
         noteLeading()
     }
 
-    /// Counts the time as a leader from now on.
+    /// Restarts the timer that measures how long this node has led.
     func noteLeading() { ledSince = context.now }
 
     /// Role or leader have changed since the last ``publish(_:)``.
@@ -184,14 +184,14 @@ final class Group {
         return hasNewLeadership
     }
 
-    /// Whether people should be told that another node leads, or none any more. True once for each change.
+    /// Whether a leader change should be reported to the operator. True once per change.
     func hasNewsOfLeader() -> Bool {
         defer { announcedLeader = core.leader }
         return core.leader != announcedLeader
     }
 
-    /// Ends the group's part of a turn: says whether anything waits for its log writes. A leader's commit waits for the
-    /// followers first, and their answers wake the host.
+    /// Decides, at the end of a turn, whether storage receipts must wake the host. A commit that still waits for
+    /// followers needs no wake-up, because their answers wake the host.
     func expectReceipts() {
         guard log.isWriting else { return }
         log.expectReceipts(
@@ -199,7 +199,7 @@ final class Group {
                 || !core.configurationEntries.isEmpty || core.hardState.isRecovering)
     }
 
-    /// Threads beside the host's work on the group's files.
+    /// Whether other threads are using the group's files.
     var isInUse: Bool { log.isWriting || applier.isWorking }
 
     /// True while the group sleeps and no request or log write waits for time to pass.
@@ -218,7 +218,7 @@ extension Group {
             if message.kind == .heartbeat { message.rejectHint = machine.startOffset }
             return context.outbox.add(message, of: id, lane: mustStayBehindEntries(message) ? .bulk : .control)
         }
-        // Frames that have left memory meanwhile: the follower's answer to the next message makes the core go back.
+        // Drop the message if its frames were evicted. The follower's next answer makes the core resend them.
         guard let frames = log.frames(from: first.index, through: last.index) else { return }
         context.outbox.add(message, of: id, frames: frames)
     }
@@ -227,24 +227,24 @@ extension Group {
     private func mustStayBehindEntries(_ message: Message) -> Bool {
         let isAhead = message.index > core.matchIndex(of: message.to) ?? 0
         switch message.kind {
-        // An order that names a log end is obeyed by a member that has it.
+        // A member obeys TimeoutNow only if it already has the log end that the message names.
         case .timeoutNow: return isAhead
-        // What overtakes entries that are not acknowledged is refused, and they would be sent again. So would what an
-        // open connection still holds if a probe overtook it.
+        // The follower rejects an append or probe that overtakes entries still in transit, and the leader would then
+        // resend those entries.
         case .append: return isAhead || core.isProbing(message.to)
         default: return false
         }
     }
 
-    /// What is wrong with the frames of an append; nil when they fit, or when the core is going to refuse them anyway.
+    /// Checks the record offsets of an append. Returns the problem, or nil if they fit or the core will reject the
+    /// append anyway.
     ///
-    /// The core judges indexes and terms; it knows no offsets. Frames whose offsets contradict the log would be refused
-    /// by the log itself, on the writer's thread, where a refusal means a damaged disk: a peer's mistake must not do
-    /// that. Offsets are compared at the first entry that memory knows, where both logs are the same up to the entry
-    /// before.
+    /// The core checks only indexes and terms. The log would refuse wrong offsets on the writer's thread and treat that
+    /// as damage, which a peer's mistake must not cause. The check uses the first entry whose offset is known in
+    /// memory, provided that both logs match up to the entry before it.
     func contradiction(in frames: FrameBatch, of append: Message) -> String? {
         guard let first = frames.headers.first else { return nil }
-        // The core leaves out what is committed here, and the entry before may be gone.
+        // The core skips entries that are committed here, and the preceding entry may be trimmed.
         let isBehind = append.index < core.commitIndex
         guard isBehind || core.term(at: append.index) == append.logTerm else { return nil }
         // Entries before those in memory are applied, so every leader has the same.

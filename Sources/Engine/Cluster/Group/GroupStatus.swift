@@ -2,17 +2,26 @@
 public import Raft
 import SegmentedLog
 
+/// The state of one group's replica on this node.
 public struct GroupStatus: Hashable, Sendable {
+    /// This node's role in the group.
     public var role: Role
+    /// The current term.
     public var term: Term
+    /// The leader, or nil if none is known.
     public var leader: NodeID?
+    /// The newest entry that this node knows to be committed and may apply.
     public var commitIndex: LogIndex
+    /// The newest entry that the state machine has applied.
     public var appliedIndex: LogIndex
+    /// The newest entry in the log.
     public var lastIndex: LogIndex
+    /// The oldest entry that the log still holds.
     public var firstIndex: LogIndex
     /// Bytes of entries held in memory.
     public var tailBytes: Int
 
+    /// Creates a status from its fields.
     public init(
         role: Role, term: Term, leader: NodeID?, commitIndex: LogIndex, appliedIndex: LogIndex, lastIndex: LogIndex,
         firstIndex: LogIndex, tailBytes: Int = 0

@@ -6,8 +6,10 @@ import Synchronization
 public final class AdjustableLimit: Sendable {
     private let stored: Atomic<UInt64>
 
+    /// Creates a limit with an initial value.
     public init(_ value: UInt64) { stored = Atomic(value) }
 
+    /// The current value of the limit.
     public var value: UInt64 {
         get { stored.load(ordering: .relaxed) }
         set { stored.store(newValue, ordering: .relaxed) }

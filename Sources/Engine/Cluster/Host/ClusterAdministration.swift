@@ -1,16 +1,16 @@
-// What a person may ask of a cluster's members: who they are, one more, one less, another role, another leader. Any
-// node takes the request; a change is a command to the controller, which every node carries out.
+// Operator requests: list, add and remove members, change roles, transfer leadership. Any node accepts them. A
+// membership change is a controller command, which every node applies.
 public import Raft
 
-/// Who holds what in one group, as one node sees it.
+/// The leader and members of one group, as one node sees them.
 public struct GroupOverview: Hashable, Sendable {
     /// The group.
     public var group: GroupID
-    /// Nil while nobody is known to lead.
+    /// The leader, or nil if none is known.
     public var leader: NodeID?
     /// The newest term that is known here.
     public var term: Term
-    /// Who votes and who learns.
+    /// The group's voters and learners.
     public var configuration: Configuration
     /// Describes a group.
     public init(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration) {
@@ -23,21 +23,21 @@ public struct GroupOverview: Hashable, Sendable {
 
 /// The cluster as one node sees it.
 public struct ClusterOverview: Hashable, Sendable {
-    /// Made at formation; never changes.
+    /// The cluster's id, which is fixed when the cluster forms.
     public var clusterID: String
-    /// Members, applicants and their addresses.
+    /// The current and removed members, with their addresses.
     public var membership: ClusterMembership
-    /// By group.
+    /// The groups, sorted by id.
     public var groups: [GroupOverview]
     /// Groups that are out of service on the node that answers.
     public var outages: [GroupOutage]
-    /// Members that the node that answers hears, itself among them.
+    /// The members in recent contact with the answering node, including itself.
     public var heard: Set<NodeID>
     /// Members whose disks are nearly full.
     public var lackingRoom: Set<NodeID>
-    /// Of the cluster; see ``FeatureLevel``.
+    /// The cluster's feature level; see ``FeatureLevel``.
     public var featureLevel: UInt32
-    /// The level that each member can read, of those that were heard since the node that answers was started.
+    /// The feature level that each member supports. Omits members without contact since the answering node started.
     public var supportedLevels: [NodeID: UInt32]
     /// Describes the cluster.
     public init(
@@ -56,11 +56,12 @@ public struct ClusterOverview: Hashable, Sendable {
     }
 }
 
-/// What operators ask of a cluster, at any node.
+/// Administrative operations on a cluster, available at any node.
 public protocol ClusterAdministration: AnyObject, Sendable {
+    /// Reports the cluster as this node sees it.
     func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void)
 
-    /// Declares other members; the answer is the version of the declaration. The groups follow in the background.
+    /// Changes the desired membership and answers with its new version. The groups reconcile in the background.
     func change(_ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
     /// Sends leadership of one group, or of all, to a member; answers how many transfers this node has started or

@@ -1,7 +1,7 @@
-// Which members this node hears, for whoever asks how the cluster is.
+// Reports which members are reachable, for the cluster overview.
 public import Raft
 
 extension ClusterHost {
-    /// Members from which something came lately, and this node itself. Call it on the host's thread.
+    /// The members in recent contact with this node, including itself. Read it on the host's thread.
     public var heardMembers: Set<NodeID> { Set(peers.alive + [member.id]) }
 }

@@ -1,15 +1,17 @@
-// Who seeks to lead first where many groups need a leader at the same time. Each node could try for each group, but
-// then votes would split, and every vote is a durable write. It is only an order of tries: whoever comes later tries as
-// well when the first one does not succeed in time.
+// Orders the candidates when many groups need a leader at once. If every node campaigned for every group, votes would
+// split, and each vote costs a durable write. The order only delays: a later candidate campaigns if the first does not
+// win in time.
 import Raft
 
 extension ClusterHost {
-    /// Nodes that start together open thousands of partitions at different speeds. The others wait for so long for a
-    /// group's preferred leader, in ticks: every group that another one led meanwhile would change its leader again.
+    /// Ticks that other members wait for a group's preferred leader. Nodes that start together open thousands of
+    /// partitions at different speeds, and each group that elected another node would have to change its leader again.
     private static let openingTicks = 100
 
-    /// A partition was opened: its preferred leader seeks to lead it at once, and the others leave it the time to.
-    /// Where the group has a leader already nobody helps to depose it. Call it on the host's thread.
+    /// Starts the first election of a newly opened partition.
+    ///
+    /// The preferred leader campaigns at once, and the other members wait for it. An existing leader is not deposed.
+    /// Call it on the host's thread.
     public func beginElection(of id: GroupID) {
         guard let group = group(id), group.core.leader == nil, let preferred = group.members.assigned?.preferredLeader
         else { return }
@@ -20,14 +22,12 @@ extension ClusterHost {
         }
     }
 
-    /// Groups that lose their leader at the same time before their votes have to be spared: the disk writes so many
-    /// within a few milliseconds.
+    /// Up to this many groups may hold quick elections at once: the disk writes their votes within a few milliseconds.
     static let quickGroupsMax = 32
-    /// The time that each member leaves the one before it, in ticks: an election and its votes' way to the disk.
+    /// Ticks between two candidates: enough for an election, including the writes of its votes.
     private static let turnTicks = 2
 
-    /// The node that led these groups is lost. The members try one after the other, because candidates of the same
-    /// moment split the votes.
+    /// Schedules elections after these groups lost their leader's node. Members campaign in turn, to avoid split votes.
     func seekLeaders(in groups: [Group]) {
         for group in groups {
             group.step(.forgetLeader)
@@ -41,8 +41,8 @@ extension ClusterHost {
         }
     }
 
-    /// Who tries first when the leader's node is lost, and who after it: the preferred leader, then the others, each
-    /// group beginning with another one so that all get their share.
+    /// The order of candidates after the leader's node is lost. The preferred leader comes first. The rest is rotated
+    /// by group, to spread leaderships evenly.
     func heirs(of group: Group) -> [NodeID] {
         var others = group.core.voters.filter { $0 == member.id || peers.lastContact(of: $0) != nil }
         guard !others.isEmpty else { return [] }
@@ -55,7 +55,7 @@ extension ClusterHost {
         return others
     }
 
-    /// Gives `candidate` so many ticks before this node seeks to lead the group itself.
+    /// Delays this node's campaign by `ticks` if `candidate` is another live node.
     func leaveElection(of group: Group, to candidate: NodeID?, for ticks: Int) {
         guard let candidate, candidate != member.id, peers.lastContact(of: candidate) != nil else { return }
         group.core.postponeElection(by: ticks)

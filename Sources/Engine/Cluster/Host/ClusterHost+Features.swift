@@ -1,13 +1,13 @@
-// Commands that not every member can read yet: they wait until the cluster's feature level has risen, and hold back
-// what comes behind them, or fail where the level may never come.
+// Fences commands that some member can't read yet. A fenced command waits for the cluster's feature level to rise and
+// blocks later commands. It fails instead if the level may never be reached.
 public import Raft
 import Synchronization
 
 extension ClusterHost {
-    /// A member said in a handshake what it can read. Call it on the host's thread.
+    /// Records the feature level that a member announced in a handshake. Call it on the host's thread.
     public func noteSupport(of node: NodeID, level: UInt32) { featureLevels.note(level, of: node) }
 
-    /// The controller's log raises the level. Called on the host's thread, in log order.
+    /// Adopts a feature level from the controller's log. Called on the host's thread, in log order.
     public func adoptFeatureLevel(_ level: UInt32) {
         guard level > inbox.featureLevel.load(ordering: .relaxed) else { return }
         inbox.featureLevel.store(level, ordering: .relaxed)
@@ -15,7 +15,7 @@ extension ClusterHost {
         retryParked()
     }
 
-    /// What the members said that they can read; without those that were not heard since the start.
+    /// The feature level that each member announced. Omits members without contact since startup.
     public var supportedLevels: [NodeID: UInt32] { featureLevels.supported }
 
     /// Part of every tick: the controller's leader raises the level once every member can read more.
@@ -35,9 +35,8 @@ extension ClusterHost {
         proposal.requiredLevel > inbox.featureLevel.load(ordering: .relaxed)
     }
 
-    /// Whether a proposal has to wait because earlier ones of its group do. A later write does not wait for a level
-    /// that may never come: the fenced commands before it fail then, as not written, so that none is carried out after
-    /// it.
+    /// Whether a proposal must wait behind the group's parked proposals. It does not wait for a level that may never be
+    /// reached. In that case the earlier fenced commands fail as not written, so that none is applied after it.
     func mustWaitBehindParked(_ proposal: Proposal, of id: GroupID) -> Bool {
         guard parked.holds(id), !proposal.isUnordered else { return false }
         if !isFenced(proposal), group(id)?.core.leader != nil { failFencedForGood(of: id) }
@@ -59,7 +58,7 @@ extension ClusterHost {
         return true
     }
 
-    /// Splits what waits for a group, in order: returns what may go on, fails or parks again what is fenced.
+    /// Returns the waiting proposals that may proceed, in order. Fails the others or parks them again.
     func passFence(_ waiting: [Proposal], of id: GroupID) -> [Proposal] {
         guard let first = waiting.firstIndex(where: isFenced) else { return waiting }
         if isLevelComing(waiting[first].requiredLevel) {
@@ -71,17 +70,16 @@ extension ClusterHost {
         return waiting[..<(last + 1)].filter { !failIfFenced($0) }
     }
 
-    /// Every member has said that it can read a level, which is therefore about to be declared.
+    /// Whether every member supports `level`, so that the controller will soon adopt it.
     private func isLevelComing(_ level: UInt32) -> Bool {
         level <= FeatureLevel.supported
             && featureLevels.missing(level, among: membership.declared.members).isEmpty
     }
 
-    /// How long a command waits for members that were not heard yet before it takes the form that older ones can read,
-    /// in nanoseconds.
+    /// Nanoseconds that a command waits for members of unknown version before it falls back to its older form.
     private static let olderFormDelay: UInt64 = 1_000_000_000
 
-    /// A proposal as all members can read it, where it has such a form and one of them is older, or may be.
+    /// Returns the proposal's older form, if it has one and some member is or may be too old for the new form.
     func orOlderForm(_ proposal: Proposal) -> Proposal {
         guard isFenced(proposal), let older = proposal.older else { return proposal }
         let level = proposal.requiredLevel
@@ -94,7 +92,7 @@ extension ClusterHost {
         membership.declared.members.contains { (featureLevels[$0.member.id] ?? level) < level }
     }
 
-    /// Answers a command that does not wait for older members to be upgraded; true when there is one.
+    /// Refuses a command that an older member can't read, unless it waits for upgrades. Returns true if it refused.
     func refuseIfUnsupported(_ proposal: Proposal) -> Bool {
         guard !proposal.waitsForLevel, isFenced(proposal), isOneOlder(than: proposal.requiredLevel) else {
             return false
@@ -105,8 +103,7 @@ extension ClusterHost {
 
     func fenceError(_ level: UInt32) -> RequestError { .unavailable(fenceReason(level)) }
 
-    /// Why a fenced command was not carried out, and what to do: which members this node has not heard from, or knows
-    /// to be older.
+    /// The message for a refused fenced command. It names the members that are older or of unknown version.
     private func fenceReason(_ level: UInt32) -> String {
         let missing = featureLevels.missing(level, among: membership.declared.members)
         let which = missing.isEmpty ? "" : " (not known of \(missing.joined(separator: ", ")))"

@@ -2,7 +2,7 @@
 import Raft
 
 extension ClusterHost {
-    /// Ticks for the answers of a leader that was replaced and lives.
+    /// Ticks to wait for answers from a replaced leader that is still alive.
     private static var replacedGraceTicks: UInt64 { 2 }
 
     /// A proposal of this node or of its clients.
@@ -22,7 +22,8 @@ extension ClusterHost {
         schedule.touch(group)
     }
 
-    /// Finds the way for proposals that this node can't append. One that has to wait makes those behind it wait too.
+    /// Forwards or parks proposals that this node can't append. Once one is parked, later ones are not forwarded
+    /// either.
     func route(_ proposals: [Proposal], to group: Group) {
         var waiting: [Proposal] = []
         var bytes = 0
@@ -31,20 +32,20 @@ extension ClusterHost {
             waiting.append(proposal)
             bytes += proposal.payload.count
         }
-        // What is parked came later.
+        // The proposals already parked are newer.
         parked.putInFront(waiting, for: group.id)
     }
 
     /// Forwards or answers a proposal; false when it has to wait.
     private func forward(_ proposal: Proposal, to group: Group, mustWait: Bool) -> Bool {
         guard proposal.mayForward else {
-            // Its proposer is told whom to ask, and waits while nobody knows.
+            // Redirect the proposer to the leader, or wait while none is known.
             if group.core.leader == nil, now < proposal.leaderDeadline { return false }
             proposal.answer(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
             return true
         }
-        // A leader is heard before it can be reached, when this node or the connection is new: what is sent then gets
-        // lost.
+        // On a new node or connection, the leader's messages may arrive before this node can send to it. A proposal
+        // sent then would be lost.
         guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader) else {
             return false
         }
@@ -72,11 +73,11 @@ extension ClusterHost {
         return true
     }
 
-    /// Another node's client wants to write and this node leads, or is thought to.
+    /// Accepts a proposal from a peer that believes this node leads.
     func accept(_ forward: ForwardedProposal, from peer: NodeID) {
         let inbox = inbox
         let request = forward.request
-        // Answers are told apart by these numbers: they are counted here, whatever the forwarder says.
+        // Count the operations here instead of trusting the peer: the count assigns the answers of a joined entry.
         let operations = group(forward.group)?.machine.answerCount(of: forward.payload) ?? 1
         var proposal = Proposal(payload: forward.payload, operations: operations, mayForward: false) { result in
             inbox.post(.answer(to: peer, request: request, result: result), lane: .control)
@@ -104,7 +105,7 @@ extension ClusterHost {
         }
     }
 
-    /// Answers forwarded proposals whose fate nobody will tell any more.
+    /// Answers "unknown" to forwarded proposals whose result will never arrive.
     func giveUp(_ lost: [SentProposal], because why: String) {
         for sent in lost {
             sent.proposal.answer(.failure(.unknown(why)))
@@ -112,8 +113,8 @@ extension ClusterHost {
         }
     }
 
-    /// Better an honest "unknown" soon than after the request's whole time. A leader that fell silent may still answer,
-    /// but not once another one leads.
+    /// Answers "unknown" to forwarded proposals that timed out or whose leader was replaced. The second case spares the
+    /// client the full timeout. A leader that is merely silent may still answer.
     func expireForwarded() {
         guard !forwarded.isEmpty else { return }
         let replaced = forwarded.drainReplaced(
@@ -124,7 +125,7 @@ extension ClusterHost {
         giveUp(forwarded.drain { $0.proposal.deadline <= now }, because: "the leader did not answer in time")
     }
 
-    /// Lets a group's proposals go on once all that went to one leader are answered.
+    /// Requeues returned proposals once the previous leader has no unanswered ones left.
     private func release(_ released: (again: [Proposal], tooLate: [Proposal])?, of id: GroupID) {
         guard let (again, tooLate) = released else { return }
         tooLate.fail(.unavailable("the leader changed, and a later write was carried out before this one"))
@@ -132,20 +133,21 @@ extension ClusterHost {
             for proposal in again { enqueue(proposal, for: id) }
             return
         }
-        // What the group holds came later.
+        // The proposals in the group's queue are newer.
         group.proposals.putInFront(again)
         schedule.touch(group)
     }
 
     // MARK: parked proposals
 
-    /// Lets parked proposals go on that have a leader now, behind what the group holds, which is older.
+    /// Queues parked proposals whose group now has a leader. They go behind the group's queued proposals, which are
+    /// older.
     func retryParked() {
         guard !parked.isEmpty else { return }
         for id in parked.groups { retryParked(of: id) }
     }
 
-    /// The same for one group. Thousands may find a leader in the same moment.
+    /// Retries one group only, because thousands of groups may find a leader at once.
     func retryParked(of id: GroupID) {
         guard parked.holds(id) else { return }
         let group = group(id)
@@ -162,7 +164,7 @@ extension ClusterHost {
         schedule.touch(group)
     }
 
-    /// Answers a parked proposal whose time is over; true when it was.
+    /// Fails a parked proposal if it has timed out, and returns whether it did.
     private func expire(_ proposal: Proposal, hasLeader: Bool) -> Bool {
         let limit =
             proposal.mayForward || hasLeader

@@ -1,22 +1,21 @@
-// Leadership handed over on purpose: before a node stops, and when somebody asks for it. A leader that is about to go
-// brings its best follower up to date and tells it to campaign at once (thesis §3.10), so that writers wait for one
-// election without a timeout. Proposals that arrive meanwhile wait and then go to the new leader; none is refused for
-// it.
+// Planned leadership transfers, before shutdown or on request. The leader brings its best follower up to date and tells
+// it to campaign at once (thesis §3.10), so writers wait for one election but no timeout. Proposals that arrive
+// meanwhile wait and then go to the new leader.
 public import Raft
 
-/// A node on its way out: it wants to lead nothing and to owe nobody an answer.
+/// The state of a node that hands over its leaderships and finishes its pending writes before it stops.
 struct Handover {
-    /// Transfers that wait for a successor at the same time. A group's writers wait for its election, whose votes go to
-    /// the disks: if hundreds of groups began together, all of them would wait for the last one.
+    /// The maximum number of concurrent transfers. Writers wait while an election's votes are written. If hundreds of
+    /// groups started together, all would wait for the last one.
     static let transfersMax = 16
-    /// Of the patience: with this the node stops all the same.
+    /// The whole handover may take at most this multiple of `patience`.
     static let patienceFactor: UInt64 = 10
 
-    /// How long nothing may be handed over before it is given up, in nanoseconds.
+    /// Nanoseconds without progress after which the handover is abandoned.
     var patience: UInt64
     /// On the host's clock.
     var deadline: UInt64
-    /// On the same clock, whatever is handed over until then.
+    /// The final deadline on the host's clock. Progress does not extend it.
     var end: UInt64
     /// Groups that still need the node.
     var remaining = Int.max
@@ -24,9 +23,11 @@ struct Handover {
 }
 
 extension ClusterHost {
-    /// Hands every group that this node leads to a follower, some at a time, then calls `finished`, once: with true
-    /// when nothing is led here and no write in this node's log waits for its answer; with false when for `patience`
-    /// nanoseconds no group was handed over, and after ten times as long. Call it on the host's thread.
+    /// Transfers all of this node's leaderships to followers, a few at a time. Call it on the host's thread.
+    /// - Parameters:
+    ///   - patience: nanoseconds without progress before giving up. The total limit is ten times as long.
+    ///   - finished: called once: with true when all groups are handed over and no write waits for its answer, with
+    ///     false on giving up.
     public func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
         guard failure == nil else { return finished(false) }
         handover?.finished(false)
@@ -36,14 +37,14 @@ extension ClusterHost {
         continueHandover()
     }
 
-    /// Part of every turn: starts what is due of the hand-over and looks whether it is over.
+    /// Starts further transfers and checks whether the handover is done. Called in every turn.
     func continueHandover() {
         guard var handover else { return }
-        // A removed node does not hear any more who leads.
+        // A removed node no longer learns who leads.
         let waiting = groups.filter { !$0.isHandedOver(mustKnowLeader: !membership.isDeparting) }
         var transfers = waiting.count(where: \.isTransferring)
         for group in waiting where group.core.role == .leader && !group.isTransferring {
-            // Near the end everybody gets a chance: those under way may wait for a successor that stands still.
+            // Ignore the limit near the deadline: the running transfers may be waiting for a paused successor.
             guard transfers < Handover.transfersMax || now + handover.patience / 2 >= handover.deadline else { break }
             guard let successor = successor(of: group) else { continue }
             group.step(.transferLeadership(to: successor))
@@ -59,8 +60,8 @@ extension ClusterHost {
         handover.finished(waiting.isEmpty)
     }
 
-    /// Has one group's leadership, or that of all groups, sent to `target`; leaders elsewhere are asked to.
-    /// - Returns: how many transfers were started or asked for; groups that `target` leads already don't count.
+    /// Transfers leadership of one group, or of all if `id` is nil, to `target`. Remote leaders receive a request.
+    /// - Returns: the number of transfers started or requested. Groups that `target` already leads don't count.
     public func requestTransfer(of id: GroupID?, to target: NodeID) -> Int {
         var count = 0
         for group in groups where id == nil || group.id == id {
@@ -75,7 +76,7 @@ extension ClusterHost {
         return count
     }
 
-    /// Another node was asked for a transfer of a group that this one leads, or led a moment ago.
+    /// Handles a transfer request that another node passed on.
     func accept(_ request: TransferRequest) {
         guard let group = group(request.group), group.core.role == .leader else { return }
         group.step(.transferLeadership(to: request.target))

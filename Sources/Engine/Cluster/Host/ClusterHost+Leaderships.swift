@@ -1,10 +1,10 @@
-// Who leads a partition is known to the nodes that hold it. The others are told, so that a client may ask any node: by
-// each new leader at once, and by every leader again after a while, for those that were away.
+// Announces partition leaders to all nodes, including those without a replica, so that a client may ask any node. A new
+// leader announces itself at once and then periodically, for nodes that were away.
 import Raft
 import Synchronization
 
 extension ClusterHost {
-    /// Between two rounds in which a node names everything that it leads, in nanoseconds.
+    /// Nanoseconds between two announcements of all of a node's leaderships.
     static let leadershipInterval: UInt64 = 5_000_000_000
 
     /// Tells all members which of these partitions this node leads.

@@ -1,18 +1,17 @@
-// What a node watches for all its groups at once: whether it stood still itself, whether its disk does, and whether its
-// peers' nodes are alive.
+// Liveness checks shared by all groups of a node: process pauses, a stalled disk, and silent peers.
 import Raft
 import Synchronization
 
 extension ClusterHost {
-    /// Ticks that one turn makes up for. A longer gap is a pause: its ticks are not made up for, and what was measured
-    /// in ticks (leases) is void.
+    /// The most ticks that one turn catches up on. A longer gap counts as a pause: the missed ticks are dropped and
+    /// leases become invalid.
     static let ticksPerTurnMax: UInt64 = 2
 
-    /// Between the heartbeats of a node whose groups all sleep; three of them fit into the time after which it counts
-    /// as lost.
+    /// Ticks between heartbeats of a node whose groups all sleep. Three heartbeats fit into the time after which peers
+    /// consider it lost.
     static let idleHeartbeatTicks = 7
 
-    /// Nothing waits for time to pass but the next heartbeat.
+    /// Whether the next heartbeat is the only pending timer.
     var needsNoTicks: Bool {
         schedule.awake.isEmpty && parked.isEmpty && forwarded.isEmpty && unsealed.isEmpty && handover == nil
             && !membership.isDeparting && leaving.hasNoWaiters && delayed.isEmpty
@@ -25,8 +24,8 @@ extension ClusterHost {
         ticksToHeartbeat = 1
     }
 
-    /// Before anything else in a turn: a process that stood still (SIGSTOP, a starved machine) must neither answer from
-    /// an old lease nor campaign or judge others by its own absence.
+    /// Detects a process pause (SIGSTOP, a starved machine) at the start of a turn. After a pause the node must not use
+    /// an old lease, campaign, or consider its peers silent.
     func noticePause() {
         guard now >= nextTick, (now - nextTick) / settings.tickInterval >= Self.ticksPerTurnMax else { return }
         HostCounters.add(to: inbox.counters.pauses)
@@ -46,7 +45,7 @@ extension ClusterHost {
         ticksToHeartbeat -= 1
         let isHeartbeatDue = ticksToHeartbeat <= 0
         if isHeartbeatDue {
-            // Transports listen for these, whatever the groups' own heartbeats are set to.
+            // Transports expect node heartbeats, regardless of the groups' heartbeat interval.
             ticksToHeartbeat =
                 schedule.awake.isEmpty
                 ? Self.idleHeartbeatTicks : min(settings.raft.heartbeatTicks, Self.idleHeartbeatTicks)
@@ -56,7 +55,7 @@ extension ClusterHost {
             outbox.addHeartbeats(to: others)
             watchQuorum()
         }
-        // Half a loss time more than the groups' own timers need, so that these decide where they run.
+        // Use 1.5 times the loss time, to let the timers of awake groups decide first.
         let limit = UInt64(roundTrips.pace.lossTicks) * settings.tickInterval * 3 / 2
         for peer in peers.drainSilent(now: now, limit: limit) {
             roundTrips.voidAnswers(of: peer, now: now)
@@ -65,7 +64,7 @@ extension ClusterHost {
         return isHeartbeatDue
     }
 
-    /// Says when a majority of the voters is gone, and when it is back: without it no group has a leader for long.
+    /// Reports the loss and the return of a majority of voters. Without one, no group keeps its leader.
     private func watchQuorum() {
         let voters = members.current.members.filter { $0.role == .voter }.map(\.member)
         guard voters.count > 1, let hasQuorum = peers.quorumChange(voters: voters.map(\.id), own: member.id) else {
@@ -109,7 +108,7 @@ extension ClusterHost {
         }
     }
 
-    /// Once a tick: a node whose disk is stuck gives up what it leads, and seeks nothing until the disk answers again.
+    /// While the disk is stalled, resigns all leaderships and prevents campaigns. Called on every tick.
     func watchStorage() {
         let isStorageNew = stalls.watchStorage(
             busySince: environment.storageBusySince(), now: now, limit: settings.storageStallLimit.value)
@@ -130,7 +129,7 @@ extension ClusterHost {
                 "the store's background work has finished nothing for \(seconds) s although writes wait for it; "
                     + "this node gives up what it leads. Look at its disk and at its threads; a restart ends the wait")
         }
-        // Before the members' own memory of it (`stallTicks`) ends.
+        // Repeat the notice before the cores forget it (`stallTicks`).
         let interval = UInt64(settings.raft.stallTicks) / 2 * settings.tickInterval
         guard stalls.isNoticeDue(now: now, isNew: isStorageNew || isMaintenanceNew, interval: interval) else { return }
         for group in groups where group.core.role != .follower || !group.core.isAsleep { group.step(.storageStalled) }

@@ -1,16 +1,18 @@
-// From the members that the controller's log declares to those of every group. A declaration that is older than what a
-// group has already acted on is history (a node replays the controller's log when it starts) and changes nothing.
+// Reconciles every group with the desired membership in the controller's log. A node replays that log at startup, so a
+// group ignores versions older than the one it has already acted on.
 public import Raft
 import Synchronization
 
-/// A group whose configuration is its target's, on its leader.
+/// A leader's report that its group has reached the desired membership.
 public struct ReachedTarget: Hashable, Sendable {
-    /// Groups that are reported together.
+    /// The maximum number of groups in one report.
     public static let countMax = 4096
+    /// The group that reached its target.
     public var group: GroupID
-    /// See ``GroupTarget/version``.
+    /// The ``GroupTarget/version`` that the group reached.
     public var version: UInt64
 
+    /// Creates a report for one group.
     public init(group: GroupID, version: UInt64) {
         self.group = group
         self.version = version
@@ -18,10 +20,10 @@ public struct ReachedTarget: Hashable, Sendable {
 }
 
 extension ClusterHost {
-    /// The controller's log declares other members. Called on the host's thread, in log order.
+    /// Adopts a new desired membership from the controller's log. Called on the host's thread, in log order.
     public func declare(_ declared: ClusterMembership) {
         let isRemoved = membership.declare(declared, own: member.id, now: now)
-        // A node that joined replays declarations of before it was a member: it must not take itself for a stranger.
+        // A joining node replays memberships from before it was added. It must not conclude that it is no member.
         let knowsThisNode = declared.member(member.id) != nil || declared.removed.contains { $0.id == member.id }
         if knowsThisNode {
             members.take(declared)
@@ -41,16 +43,16 @@ extension ClusterHost {
             return
         }
         let isGone = groups.allSatisfy { !$0.core.configuration.members.contains(member.id) }
-        // A partition may have its only replica here, or need this one for a majority, until others have filled up.
+        // Until new replicas catch up, a partition may have its only copy here or need this node for a majority.
         let isNeeded = groups.contains {
             $0.id >= .firstPartition && $0.core.leader != nil && $0.core.configuration.members.contains(member.id)
         }
         if membership.departs(now: now, isGone: isGone, isNeeded: isNeeded) { departed() }
     }
 
-    /// Each leader does the next step for its groups. Few partitions fill up new replicas at a time, so that moving
-    /// them leaves the disks and the network to the clients.
-    /// - Returns: true when all groups that this node leads have the members that they should have.
+    /// Takes the next step in each group led here. Only a few partitions add replicas at a time, to leave disk and
+    /// network bandwidth for clients.
+    /// - Returns: true if all groups led here have their desired members.
     private func reconcileGroups() -> Bool {
         let (declared, all) = (membership.declared, membership.target)
         let led = groups.filter { $0.core.role == .leader }
@@ -75,7 +77,7 @@ extension ClusterHost {
         return areSettled && yields == 0
     }
 
-    /// Tells the controller which groups need the nodes no more that they have moved away from.
+    /// Tells the controller which groups no longer need their old replicas.
     private func reportReachedTargets() {
         let reached = groups.compactMap { group in
             group.reachedTargetWithLeavers.map { ReachedTarget(group: group.id, version: $0.version) }
@@ -84,8 +86,7 @@ extension ClusterHost {
         targetsReached(Array(reached.prefix(ReachedTarget.countMax)))
     }
 
-    /// Who should belong to a group that runs here, as the controller's log says; nil: every member of the cluster.
-    /// Call it on the host's thread.
+    /// Sets the desired members of a local group; nil means every member of the cluster. Call it on the host's thread.
     public func assign(_ target: GroupTarget?, to id: GroupID) {
         group(id)?.members.assign(target)
         membership.noteChange(now: now)
@@ -96,9 +97,8 @@ extension ClusterHost {
         group.successor(for: group.target(orElse: membership.target)) ?? group.core.successor()
     }
 
-    /// A node that was started at another address than the members' record has declares that to the controller, until
-    /// the record says so. It alone does: two observers could contradict each other. What it has not applied yet can
-    /// only make it say so once too often, which changes nothing.
+    /// Proposes this node's address to the controller until the membership records it. Only the node itself does so,
+    /// because two observers could disagree. A lagging node may propose it once too often, which is harmless.
     private func recordOwnAddress() {
         guard membership.mustMove(member, now: now), hasCurrentController(),
             inbox.featureLevel.load(ordering: .relaxed) >= FeatureLevel.memberMove
@@ -115,7 +115,7 @@ extension ClusterHost {
         return controller.core.leader != nil && controller.applier.isCurrent
     }
 
-    /// Who leads, votes and learns in each group, as this node sees it.
+    /// The leader, term and configuration of each group, as this node sees them.
     public var groupMemberships: [(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration)] {
         groups.map { ($0.id, $0.core.leader, $0.core.term, $0.core.configuration) }
     }

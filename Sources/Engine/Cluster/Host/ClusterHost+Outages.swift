@@ -1,22 +1,23 @@
-// Groups that are out of service on this node. A group that can't be opened, or that can't go on, is taken out of every
-// turn; its requests are answered with the reason; the other groups go on. A failed write or sync is none of this: it
-// ends the node, see `stop(because:)`.
+// Takes groups out of service on this node. A group that can't be opened or can't continue gets no more turns, and its
+// requests fail with the reason. Other groups keep running. A failed write or sync stops the whole node instead; see
+// `stop(because:)`.
 import Raft
 
 extension ClusterHost {
-    /// Nanoseconds before the first further attempt to open a group; each one after it waits twice as long.
+    /// Nanoseconds before the first attempt to reopen a group. The delay doubles with each attempt.
     public static let reopenDelayMin: UInt64 = 1_000_000_000
-    /// Nanoseconds between attempts at most.
+    /// The longest delay between attempts to reopen a group, in nanoseconds.
     public static let reopenDelayMax: UInt64 = 60_000_000_000
 
     /// Takes a group out of service on this node and answers its requests with the reason from now on. Call it on the
     /// host's thread, for a group that runs and for one that could not be opened.
     ///
     /// - Parameters:
-    ///   - name: what people call the group; nil: as it was called before, or its number.
-    ///   - reason: what happened and what to do, as one sentence.
-    ///   - retry: tries again, on the host's thread after a while, by opening the group elsewhere and then calling
-    ///     ``addGroup(_:log:hardStateFile:hardState:history:machine:durability:)`` or this method. nil: never.
+    ///   - id: the group.
+    ///   - name: the group's display name; nil keeps the previous or default name.
+    ///   - reason: one sentence that says what happened and what to do.
+    ///   - retry: called later on the host's thread; nil means no retry. It opens the group on another thread, then
+    ///     calls ``addGroup(_:log:hardStateFile:hardState:history:machine:durability:)`` or this method.
     public func setUnavailable(
         _ id: GroupID, named name: String? = nil, because reason: String, retry: (@Sendable () -> Void)? = nil
     ) {
@@ -33,7 +34,7 @@ extension ClusterHost {
     /// All groups that are out of service on this node, by number.
     public var allOutages: [GroupOutage] { outages.all }
 
-    /// A failure of a running group: its own trouble takes it out of service, the disk's ends the node.
+    /// Handles the failure of a running group: takes the group out of service or stops the node, depending on `scope`.
     func fail(_ id: GroupID, _ reason: String, _ scope: FailureScope) {
         switch scope {
         case .node: stop(because: "group \(id): \(reason)")
@@ -46,10 +47,11 @@ extension ClusterHost {
         }
     }
 
-    /// Somebody who read a group's log found it damaged, while the group itself can go on. The replica is rebuilt once
-    /// all the others have what it has: it loses its vote meanwhile, and the group must not wait for two such. Until
-    /// then another member leads, who can read its log. A lone one goes on with what can be read. Call it on the host's
-    /// thread.
+    /// Handles damage that a reader found in the log of a group that can otherwise continue.
+    ///
+    /// A leader rebuilds its replica only once all other members have every committed entry. A replica can't vote while
+    /// it is rebuilt, and the group must not wait for two such replicas. Until then, leadership moves to another
+    /// member. A sole voter keeps serving the readable part. Call it on the host's thread.
     public func noteDamage(of id: GroupID, _ reason: String) {
         guard let group = group(id) else { return }
         inbox.diagnostics.report(.damagedReplica, "\(nameOfGroup(id)): \(reason)")
@@ -65,7 +67,7 @@ extension ClusterHost {
         }
     }
 
-    /// The preferred leader leads again after a while, damaged or not: then the others may have what was missing.
+    /// Checks again when this node regains leadership as the preferred leader. The others may have caught up by then.
     private func lookAgainAtDamage(of damaged: Group, _ id: GroupID, _ reason: String) {
         after(Self.damagePause) { [weak self, weak damaged] in
             guard let self, let damaged, group(id) === damaged else { return }
@@ -78,7 +80,7 @@ extension ClusterHost {
         }
     }
 
-    /// Between two looks at a damaged replica that could not be rebuilt yet.
+    /// Nanoseconds between checks of a damaged replica that could not be rebuilt yet.
     private static let damagePause: UInt64 = 5_000_000_000
 
     /// Part of every tick.
@@ -88,15 +90,14 @@ extension ClusterHost {
         for body in delayed.drainDue(now: now) { body() }
     }
 
-    /// Calls `body` on the host's thread after a while. Call it there.
+    /// Calls `body` on the host's thread after a delay. Call it on the host's thread.
     public func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) {
         delayed.append(at: now + nanoseconds, body)
     }
 
-    /// Ends a group on this node for good: its requests are refused, and `done` is called on the host's thread once
-    /// nobody uses its files any more. Call it on the host's thread, for a group that runs and for one that is out of
-    /// service.
-    /// - Parameter refusal: what waiting requests are answered.
+    /// Closes a running or out-of-service group on this node permanently. Call it on the host's thread.
+    ///
+    /// Waiting requests fail with `refusal`. `done` runs on the host's thread once no thread uses the group's files.
     public func close(_ id: GroupID, refusal: RequestError, done: @escaping () -> Void) {
         endOutage(of: id)
         parked.take(of: id).fail(refusal)
@@ -113,7 +114,7 @@ extension ClusterHost {
         if outages.remove(id) { outageObserver(id, nil) }
     }
 
-    /// Stops running a group. A leader hands over first: members whose group sleeps would not miss it.
+    /// Stops running a group. A leader hands over first, because sleeping followers would not notice its absence.
     private func takeOut(_ id: GroupID, because reason: String) {
         guard let group = group(id) else { return }
         if group.core.role == .leader, let successor = successor(of: group) {
@@ -129,7 +130,7 @@ extension ClusterHost {
 }
 
 extension GroupOutage {
-    /// What a request to the group is answered on this node: nothing was done, and another node may serve it.
+    /// The error for requests to the group on this node. Nothing was applied, and another node may serve the request.
     public var error: RequestError {
         .unavailable("\(name) is out of service on this node: \(reason)")
     }

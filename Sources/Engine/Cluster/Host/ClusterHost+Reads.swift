@@ -1,5 +1,5 @@
-// Reads on their way into a group, and the ones that need no leader: a follower that heard its leader lately enough may
-// answer from its own state.
+// Routes reads to their groups. A follower answers a bounded-staleness read from its own state if its last contact with
+// the leader is recent enough.
 import Raft
 
 extension ClusterHost {
@@ -18,11 +18,12 @@ extension ClusterHost {
         schedule.touch(group)
     }
 
-    /// A sleeping group is equal on all members, and stays so as long as its leader's node lives.
+    /// Serves a bounded-staleness read. A sleeping group is equal on all members while the leader's node lives, so
+    /// contact with that node is enough.
     private func serve(_ request: ReadRequest, heardWithin bound: UInt64, by group: Group) {
         group.contact.update(applied: group.applier.applied)
         var last = group.contact.last
-        // After a pause everybody counts as heard, which proves nothing.
+        // A pause resets every peer's last contact, so only later contact counts.
         if group.core.isAsleep, let contact = peers.lastContact(of: group.core.leader), contact > stalls.pauseEnd {
             last = max(last, contact)
         }

@@ -1,8 +1,7 @@
-// What disks that are nearly full mean for replication. A follower whose disk has no room takes no entries that make
-// its state grow, as if they had been lost on the way: it stays a member, votes, and serves what it has, and the leader
-// goes on with the others. Nodes tell each other when their disks are nearly full, some time before that. Once a
-// majority can't do without such a node, the leader refuses what grows, and the node takes what came before that, so
-// that removals still find room everywhere.
+// Replication with nearly full disks. A follower with a full disk drops entries that grow its state, as if the network
+// had lost them. It still votes and serves its data, and the leader continues with the other members. Nodes warn each
+// other before their disks are full. If every majority needs such a node, the leader refuses commands that store data,
+// and the node accepts the earlier entries from its reserve. Deletions can thus still reach every member.
 public import Raft
 import SegmentedLog
 import Synchronization
@@ -13,12 +12,12 @@ extension ClusterHost {
     /// Entries that were dropped because the disk has no room for them.
     struct RefusedAppend {
         var term: Term
-        /// What they would have taken.
+        /// The disk space that the entries need.
         var byteCount: UInt64
     }
 
-    /// Whether an append is dropped because the disk has no room for its entries. So is what the leader sends behind
-    /// them, or it would send a whole window again after each answer: it then tries once a heartbeat, with little.
+    /// Whether to drop an append because the disk is full. Later appends are dropped too, because each answer would
+    /// make the leader resend a whole window. Without answers it sends one small append per heartbeat.
     func lacksRoom(for append: Message, _ frames: FrameBatch, of group: Group) -> Bool {
         guard append.kind == .append else { return false }
         guard inbox.followerRoom.load(ordering: .relaxed) == 0 else {
@@ -27,17 +26,17 @@ extension ClusterHost {
         }
         if frames.isEmpty || append.index > group.core.lastIndex {
             guard let refused = refusedAppends[group.id], refused.term == append.term else { return false }
-            // The answer makes the leader send what was refused, which is taken now.
+            // If the reserve allows it, answer: the leader then resends the dropped entries.
             return !mayTakeFromReserve(refused.byteCount, for: group)
         }
         let grows = frames.headers.indices.contains { position in
-            // What it has already is only sent again because its answer was lost.
+            // Entries already in the log need no space; they were resent because an answer was lost.
             frames.headers[position].index > group.core.lastIndex
                 && frames.headers[position].kind == group.machine.frameKind
                 && group.machine.grows(by: Array(frames.payload(position)))
         }
         guard grows else { return false }
-        // In the log, and once more in the files of a store.
+        // The data is stored twice: in the log and in the store's files.
         let byteCount = 2 * UInt64(frames.byteCount)
         if mayTakeFromReserve(byteCount, for: group) {
             inbox.followerReserve.store(
@@ -50,8 +49,8 @@ extension ClusterHost {
         return true
     }
 
-    /// A group that has no majority without this node would stand still, its removals and reads too: for that most of
-    /// the reserve may be used.
+    /// Whether the group may use the disk reserve. It may if it has no majority without this node, because deletions
+    /// and reads would stall too.
     private func mayTakeFromReserve(_ byteCount: UInt64, for group: Group) -> Bool {
         guard byteCount < inbox.followerReserve.load(ordering: .relaxed) else { return false }
         let configuration = group.core.configuration
@@ -63,14 +62,14 @@ extension ClusterHost {
         }
     }
 
-    /// The entry that removes records stands behind others that are dropped here, so the room that it makes would never
-    /// come. Leaders therefore say with each heartbeat which records are removed.
+    /// Discards the records that the leader's heartbeat reports as removed. The entry that removes them comes after
+    /// entries that this node drops, so it would never arrive to free space.
     func discardRemoved(by heartbeat: Message, in group: Group) {
         guard heartbeat.rejectHint > 0, refusedAppends[group.id] != nil else { return }
         group.machine.discard(before: heartbeat.rejectHint)
     }
 
-    /// Whether a group can't get here what its leader has committed: a read that has to see it would wait in vain.
+    /// Whether this follower is dropping entries, so that a linearizable read would wait in vain.
     func lacksEntries(_ group: Group) -> Bool {
         refusedAppends[group.id] != nil && group.core.role != .leader
             && inbox.followerRoom.load(ordering: .relaxed) == 0
@@ -83,8 +82,8 @@ extension ClusterHost {
         inbox.isDiskLow.load(ordering: .relaxed) ? peers.lackingRoom.union([member.id]) : peers.lackingRoom
     }
 
-    /// Refuses the commands that wait in a group and make it grow, when there is no majority without a disk that is
-    /// nearly full. Asked right before they are proposed: only then is it certain who leads.
+    /// Refuses queued commands that store data if every majority includes a nearly full disk. Called right before
+    /// proposing, when the leader is certain.
     func refuseForPeers(in group: Group) {
         guard !peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposals.isEmpty else { return }
         let full = [group.core.configuration.voters, group.core.configuration.outgoing].lazy.compactMap {

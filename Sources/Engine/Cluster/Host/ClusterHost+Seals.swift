@@ -1,10 +1,10 @@
-// Which logs are sealed, and when: see ``SealTimer``; and how durable their entries are.
+// Seals idle logs (see `SealTimer`) and sets the durability of their entries.
 public import FileIO
 import Raft
 
 extension ClusterHost {
-    /// Logs that one tick seals, so that the log writers are never busy with nothing else; and while groups seek a
-    /// leader, whose votes wait for the same disk.
+    /// The most logs sealed per tick, so that seals don't crowd out writes. The lower limit applies during elections,
+    /// whose votes wait for the same disk.
     static let sealsPerTickMax = 32
     static let sealsPerTickInElections = 1
 
@@ -14,11 +14,10 @@ extension ClusterHost {
         group.seals.noteWrite(now: now)
     }
 
-    /// How durable the entries of a group are from now on before this node acknowledges them. Call it on the host's
-    /// thread.
+    /// Sets how durable a group's new entries must be before this node acknowledges them. Call it on the host's thread.
     public func setDurability(_ durability: WriteDurability, of id: GroupID) { group(id)?.log.durability = durability }
 
-    /// Once a tick: seals what has been idle, and records how far the others are durable.
+    /// Seals idle logs and records the durable position of busy ones. Called on every tick.
     func sealIdleLogs() {
         guard !unsealed.isEmpty else { return }
         let isSeeking = schedule.awake.contains { $0.core.leader == nil }
@@ -32,7 +31,7 @@ extension ClusterHost {
         }
     }
 
-    /// Seals every log whose end is not marked; the node stops, and nothing is appended any more.
+    /// Seals every log that lacks a final sync marker. Call it at shutdown, after the last append.
     public func sealLogs() {
         guard failure == nil else { return }
         for group in unsealed {

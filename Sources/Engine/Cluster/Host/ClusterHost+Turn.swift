@@ -1,13 +1,13 @@
-// A turn of a host, and what happens to it in one: events from its inbox, messages of peers, and the passing of time.
+// One turn of the host: it handles inbox events, peer messages and ticks.
 public import Raft
 import SegmentedLog
 
 extension ClusterHost {
-    /// One turn; it ends at the first failure of the node's storage. Returns the time, on the same clock, by which
-    /// the next turn is due; earlier when the inbox fills.
+    /// Runs one turn. The turn ends early if the node's storage fails.
     ///
-    /// - Parameter clock: the time, asked for once, after the inbox was emptied: what came in was there before it, so
-    ///   that a lease that holds at that time holds for every read of this turn.
+    /// - Parameter clock: the time in nanoseconds. It is read once, after the inbox is drained, so a lease that holds
+    ///   at that time covers every read of this turn.
+    /// - Returns: the time at which the next turn is due, unless an event arrives earlier.
     public func poll(now clock: @autoclosure () -> UInt64) -> UInt64 {
         let (control, bulk, isAll) = inbox.drain()
         context.beginTurn(at: clock())
@@ -40,7 +40,7 @@ extension ClusterHost {
 
     /// Everything that clients asked for in this turn goes to the cores.
     private func propose(in turn: [Group]) {
-        // Who waited for a leader goes to the disk with the first entry of a new one.
+        // Proposals that waited for a leader share a write with the new leader's first entry.
         if turn.contains(where: \.hasNewLeader) { expireForwarded() }
         for group in turn where group.hasNewLeader { retryParked(of: group.id) }
         for group in turn {
@@ -52,7 +52,7 @@ extension ClusterHost {
         }
     }
 
-    /// Gives storage requests and messages to those who carry them out.
+    /// Submits storage requests and sends messages.
     private func handOver(_ turn: [Group]) {
         for group in turn {
             for request in group.log.drainRequests() { environment.submit(request) }
@@ -96,7 +96,7 @@ extension ClusterHost {
 
     // MARK: events
 
-    /// Takes events in. After a failure of the node's storage nobody is served any more, and everybody is told.
+    /// Handles events, or refuses them once the node's storage has failed.
     private func handle(_ events: [HostEvent]) {
         for event in events {
             if failure == nil { handle(event) } else { event.refuse(.unavailable("the node is shutting down")) }
@@ -138,7 +138,7 @@ extension ClusterHost {
         }
     }
 
-    /// Has a group take in what others did for it, when it still runs.
+    /// Delivers a background result to a group, if the group still runs.
     private func with(_ id: GroupID, _ body: (Group) throws(StateMachineFailure) -> Void) {
         guard let group = group(id) else { return }
         schedule.touch(group)
@@ -188,7 +188,7 @@ extension ClusterHost {
     }
 
     private func receive(_ message: Message, _ frames: FrameBatch, of id: GroupID, from peer: NodeID) {
-        // A snapshot is told to the core by this host, when all of its files are here; never by a peer.
+        // Only this host may give the core a snapshot message, after all files have arrived.
         guard let group = group(id), message.from == peer, message.to == member.id, message.kind != .snapshot else {
             return
         }
@@ -205,7 +205,7 @@ extension ClusterHost {
             applied: group.applier.applied, now: now)
     }
 
-    /// A peer's node is gone, or the way to it.
+    /// Handles the loss of a peer or of the connection to it.
     func lose(_ peer: NodeID) {
         seekLeaders(in: groups.filter { $0.core.leader == peer })
         for group in groups where group.core.role == .leader { group.step(.unreachable(peer)) }
@@ -214,8 +214,8 @@ extension ClusterHost {
 
     // MARK: time
 
-    /// At most two ticks a turn, and none to make up for a pause: a host that was starved must first hear what arrived
-    /// meanwhile, or it would campaign against a leader that is alive.
+    /// Runs at most two ticks per turn and drops the rest. A starved host must first read its queued messages, or it
+    /// would campaign against a live leader.
     private func tickIfDue() {
         var ticks: UInt64 = 0
         while now >= nextTick, ticks < Self.ticksPerTurnMax {

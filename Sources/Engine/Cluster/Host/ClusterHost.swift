@@ -15,39 +15,38 @@ public final class ClusterHost {
         public var tickInterval: UInt64 = 10_000_000
         /// How long a client's request may stay unanswered.
         public var requestTimeout: UInt64 = 5_000_000_000
-        /// Requests that may wait for a leader.
+        /// The maximum number of requests that wait for a leader.
         public var parkedMax = 16_384
         /// Bytes of the requests that may wait for a leader.
         public var parkedBytesMax = 64 * 1024 * 1024
-        /// How long one operation on the log's disk may take before this node gives up what it leads.
+        /// How long one operation on the log's disk may take before this node resigns its leaderships.
         public var storageStallLimit = AdjustableLimit(500_000_000)
-        /// How long the store's background work may finish nothing, while writers wait for it, before this node says
-        /// that it is not healthy and gives up what it leads. Far above what one piece of that work takes on a slow
-        /// disk.
+        /// How long the store's maintenance may block writers without progress before this node reports itself
+        /// unhealthy and resigns its leaderships. It is far longer than one maintenance task takes on a slow disk.
         public var maintenanceStallLimit: UInt64 = 5_000_000_000
-        /// Of every group's core; times in ticks.
+        /// The settings of every group's Raft core; times are in ticks.
         public var raft = RaftCore.Settings()
         /// How snapshots are made and sent.
         public var snapshots = SnapshotSettings()
         /// How far this node lets the cluster's feature level rise.
         public var featureLevel = FeatureLevel.supported
-        /// Settings of a node of a usual cluster.
+        /// Creates the default settings.
         public init() { raft.quiesceTicks = 100 }
     }
 
-    /// The way in for other threads.
+    /// The queue through which other threads reach the host.
     public let inbox: HostInbox
     /// This node.
     public let member: Member
-    /// Those of the cluster; may be read by any thread.
+    /// The cluster's members. Any thread may read them.
     public let members: MembershipTable
-    /// Why the node's own storage can no longer be trusted; set once, final: the process must stop (fsync is never
-    /// retried).
+    /// The reason why the node's storage can no longer be trusted. Once it is set, the process must stop (fsync is
+    /// never retried).
     ///
-    /// Unchecked, as are three numbers below: every turn reads them several times, and they are only read or assigned
-    /// as a whole, so that no two accesses can overlap.
+    /// Exclusivity checks are off here and for three numbers below. Every turn reads them several times, and they are
+    /// only read or assigned whole, so accesses can't overlap.
     @exclusivity(unchecked) public private(set) var failure: String?
-    /// Told of every declaration, on the host's thread; old ones too, when the controller's log is replayed.
+    /// Called on the host's thread with each desired membership that knows this node, including replayed ones.
     public var membershipObserver: (ClusterMembership) -> Void = { _ in }
     // See ``connect(nameOfGroup:reopen:outageObserver:leaderObserver:targetsReached:)``.
     var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
@@ -55,12 +54,12 @@ public final class ClusterHost {
     var nameOfGroup: (GroupID) -> String = { $0.description }
     private(set) var leaderObserver: (GroupID, Term, NodeID) -> Void = { _, _, _ in }
     private(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
-    /// Told once when this node has been removed and has nothing left to do.
+    /// Called once when this node has been removed and has nothing left to do.
     public var departed: () -> Void = {}
 
     let context: HostContext
     private(set) var groups: [Group] = []
-    /// Those whose machines have files of their own.
+    /// The groups whose state machines have a snapshot store.
     private(set) var groupsWithSnapshots: [Group] = []
     private var groupByID: [GroupID: Group] = [:]
     /// Groups that were taken out since the start.
@@ -85,7 +84,7 @@ public final class ClusterHost {
     var forwarded: ForwardedProposals
     /// Groups whose entries found no room here.
     var refusedAppends: [GroupID: RefusedAppend] = [:]
-    /// Groups whose logs' ends are not marked as durable.
+    /// Groups whose logs lack a final sync marker.
     var unsealed: [Group] = []
 
     var settings: Settings { context.settings }
@@ -93,17 +92,21 @@ public final class ClusterHost {
     var outbox: Outbox { context.outbox }
     var schedule: GroupSchedule { context.schedule }
     var now: UInt64 { context.now }
-    /// Of all groups.
+    /// The snapshot counters, summed over all groups.
     public var snapshotCounters: SnapshotCounters { context.snapshotCounters }
     /// Where this node reports trouble.
     public var diagnostics: Diagnostics { context.diagnostics }
 
+    /// Creates a host without groups.
     /// - Parameters:
     ///   - member: this node.
-    ///   - members: those of the cluster, as far as this node knew when it was last up.
-    ///   - founders: those that the controller's log starts from.
-    ///   - seed: for election timeouts and request numbers; differs between starts of one node.
-    ///   - observer: told, on the host's thread, whenever a group's visible state has changed.
+    ///   - members: the cluster's members, as this node last knew them.
+    ///   - founders: the members that the controller's log starts from.
+    ///   - settings: timeouts and limits.
+    ///   - seed: seeds election timeouts and request numbers; must differ between starts of a node.
+    ///   - inbox: the queue of events from other threads.
+    ///   - environment: performs disk and network I/O.
+    ///   - observer: called on the host's thread when a group's status changes.
     public init(
         member: Member, members: MembershipTable, founders: [Member], settings: Settings, seed: UInt64,
         inbox: HostInbox,
@@ -123,21 +126,21 @@ public final class ClusterHost {
     }
 
     deinit {
-        // Groups know the context, and its schedule knows them.
+        // Break the reference cycle: group, context, schedule, group.
         schedule.removeAll()
     }
 
     // MARK: groups
 
-    /// Connects the host with whoever opens its groups' files. All of these are called on the host's thread.
+    /// Installs the callbacks of the component that opens the groups' files. All run on the host's thread.
     /// - Parameters:
-    ///   - nameOfGroup: what people call a group.
-    ///   - reopen: makes what opens a group again that ran and could not go on; nil: such a group stays out until a
-    ///     restart. With the damage that was found in its log, which opening alone would not find: then the replica is
-    ///     rebuilt from its peers.
-    ///   - outageObserver: told when a group goes out of service on this node, and with nil when it is back.
-    ///   - leaderObserver: told who leads a group, of groups of other nodes too.
-    ///   - targetsReached: told of groups that this node leads and that have reached their targets, until those name no
+    ///   - nameOfGroup: returns a group's display name.
+    ///   - reopen: returns a closure that reopens a failed group, or nil to leave it out of service until a restart. If
+    ///     `damage` is set, the log has damage that opening would not detect, and the replica is rebuilt from its
+    ///     peers.
+    ///   - outageObserver: called when a group goes out of service on this node, and with nil when it is back.
+    ///   - leaderObserver: called when a peer announces that it leads a group, even one without a replica here.
+    ///   - targetsReached: called with the groups led here that have reached their targets, until the targets list no
     ///     leaving nodes.
     public func connect(
         nameOfGroup: @escaping (GroupID) -> String,
@@ -204,7 +207,7 @@ public final class ClusterHost {
 
     func group(_ id: GroupID) -> Group? { groupByID[id] }
 
-    /// Somebody else closed the newest segment of a group's log: it may be deleted now. Call it on the host's thread.
+    /// Tells the trimmer that a log's newest segment was closed and may now be deleted. Call it on the host's thread.
     public func noteSegmentClosed(of id: GroupID) { group(id)?.resumeTrimming() }
 
     /// The log of a group on this node.
@@ -221,7 +224,7 @@ public final class ClusterHost {
 
     // MARK: the end
 
-    /// Stops taking requests and refuses what waits. The log keeps everything that was acknowledged.
+    /// Stops accepting requests and fails the waiting ones. The log keeps every acknowledged entry.
     public func close() {
         inbox.close()
         let refusal = RequestError.unavailable("the node is shutting down")

@@ -1,4 +1,4 @@
-// Calls on the host's thread that are to come after a while; looked at with every tick.
+// Delayed calls on the host's thread. The host checks them on every tick.
 
 struct DelayedCalls {
     private var calls: [(due: UInt64, body: () -> Void)] = []

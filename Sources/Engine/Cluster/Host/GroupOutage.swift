@@ -1,19 +1,20 @@
-// What a node knows of a group that is out of service here, and whose trouble a failure is: the group's own, which
-// leaves the other groups alone, or the disk's, which ends the node. A failed write or sync is never mistaken for the
-// group's own.
+// Group outages and the scope of failures. A group's failure leaves other groups running; a disk failure stops the
+// node. A failed write or sync always counts as a disk failure.
 public import FileIO
 public import SegmentedLog
 
 /// A group that this node can't serve, and why.
 public struct GroupOutage: Hashable, Sendable {
+    /// The group that is out of service.
     public var group: GroupID
-    /// What people call it: `events-3`, `keyvalue`.
+    /// The group's display name, such as `events-3` or `keyvalue`.
     public var name: String
     /// What happened and what to do.
     public var reason: String
-    /// The node tries again by itself.
+    /// Whether the node tries to reopen the group by itself.
     public var isRetried: Bool
 
+    /// Creates the description of an outage.
     public init(group: GroupID, name: String, reason: String, isRetried: Bool) {
         self.group = group
         self.name = name
@@ -22,16 +23,16 @@ public struct GroupOutage: Hashable, Sendable {
     }
 }
 
-/// Whose trouble a failure is.
+/// The part of a node that a failure affects.
 public enum FailureScope: Hashable, Sendable {
-    /// The group's own: it goes out of service. With `passes` it may work later (no descriptor left, a full disk).
+    /// The group goes out of service. `passes` means that the cause may be temporary (no free descriptor, a full disk).
     case group(passes: Bool)
-    /// The group's own: its log is damaged. What is there is of no more use; the replica is rebuilt from its peers.
+    /// The group's log is damaged and unusable. The replica is rebuilt from its peers.
     case damagedLog
-    /// The node's: its disk did not keep what it was given, so that the node must end.
+    /// The disk may have lost written data, so the node must stop.
     case node
 
-    /// The scope of a failure that an operation on a group's files has met while the group was running.
+    /// Classifies an error from the files of a running group.
     public init(running error: any Error) {
         guard let error = error as? SegmentedLogError else {
             self = .node
@@ -51,12 +52,12 @@ public enum FailureScope: Hashable, Sendable {
         }
     }
 
-    /// The scope of a failure to read back what a group's log holds: never the node's.
+    /// Classifies an error from reading a log. Such an error never stops the node.
     public init(reading error: SegmentedLogError) {
         self = error.isDamage ? .damagedLog : .group(passes: error.code == .disk)
     }
 
-    /// The scope of a failure to open a group's files: nothing was acknowledged from them yet.
+    /// Classifies an error from opening a group's files, before anything was acknowledged from them.
     public init(opening error: SegmentedLogError) {
         guard error.code == .disk else {
             self = .group(passes: false)
@@ -65,7 +66,7 @@ public enum FailureScope: Hashable, Sendable {
         self = error.cause.map { FailureScope(opening: $0) } ?? .group(passes: true)
     }
 
-    /// As ``init(opening:)``, for a call of the disk.
+    /// Classifies a file system error from opening a group's files.
     public init(opening error: FileIOError) {
         let isRead: Bool =
             switch error.operation {

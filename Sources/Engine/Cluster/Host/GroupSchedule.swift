@@ -1,9 +1,9 @@
-// Which groups a turn has to look at: the dirty ones, to which something happened, and at ticks the awake ones, whose
-// timers run. A group that sleeps (`RaftCore+Quiescence`) and has nobody waiting costs nothing, however many there are.
+// Selects the groups that a turn visits: dirty groups, which had an event, and on ticks the awake groups, whose timers
+// run. A sleeping group (`RaftCore+Quiescence`) without waiting requests costs nothing.
 import Raft
 
 final class GroupSchedule {
-    /// What the schedule remembers of a group; kept by the group, written here only.
+    /// A group's scheduling flags. The group stores them; only the schedule writes them.
     final class Slot {
         fileprivate(set) var isDirty = false
         fileprivate var isAwake = false
@@ -13,15 +13,14 @@ final class GroupSchedule {
     @exclusivity(unchecked) private var dirty: [Group] = []
     @exclusivity(unchecked) private(set) var awake: [Group] = []
 
-    /// Bytes that each group may keep of its log in memory beyond what it needs; follows from how many groups there
-    /// are.
+    /// Bytes of log that each group may cache in memory. Depends on the number of groups.
     private(set) var tailBytes = LogTail.keptBytesMax
 
     func setGroupCount(_ count: Int) { tailBytes = LogTail.keptBytes(ofGroups: count) }
 
     var hasDirty: Bool { !dirty.isEmpty }
 
-    /// Something happened to the group: it gets its part of this turn, or of the next when this one is past it.
+    /// Marks a group dirty and awake. It runs in this turn, or in the next if this turn's groups are already chosen.
     func touch(_ group: Group) {
         if !group.slot.isDirty {
             group.slot.isDirty = true
@@ -33,8 +32,8 @@ final class GroupSchedule {
         }
     }
 
-    /// The groups of this turn, in the order in which they were touched. Until ``endTurn(_:)`` it is this turn that
-    /// looks after what happens to them.
+    /// Returns this turn's groups in the order in which they were touched. They stay dirty until `endTurn(_:)`, so
+    /// touching them again schedules no further turn.
     func beginTurn() -> [Group] {
         let turn = dirty
         dirty.removeAll(keepingCapacity: true)
@@ -61,14 +60,12 @@ final class GroupSchedule {
         delayed.removeAll { $0.proposals.releaseTime <= now }
     }
 
-    /// The host ends.
     func removeAll() {
         dirty = []
         awake = []
         delayed = []
     }
 
-    /// The group is gone.
     func remove(_ group: Group) {
         dirty.removeAll { $0 === group }
         awake.removeAll { $0 === group }

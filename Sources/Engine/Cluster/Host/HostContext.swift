@@ -1,5 +1,4 @@
-// What the groups of one host share: the time of the turn, the ways out, and where they report. Passed to each group
-// once instead of with each call.
+// State shared by all groups of a host: the turn's time, the outbox, the environment and the counters.
 import Raft
 import Synchronization
 
@@ -12,7 +11,7 @@ final class HostContext {
     let snapshotCounters = SnapshotCounters()
     let diagnostics: Diagnostics
     private let inbox: HostInbox
-    /// Of the turn under way, on the host's clock, in nanoseconds.
+    /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
 
     init(settings: ClusterHost.Settings, environment: any HostEnvironment, inbox: HostInbox) {

@@ -1,40 +1,45 @@
-// What a host counts of itself, for metrics: written by the host's thread, read by any. Totals only grow; the others
-// are as of the last tick.
+// The host's metrics. Totals only grow; most gauges are refreshed with each node heartbeat.
 import Raft
 public import Synchronization
 
+/// The counters and gauges of a host. Any thread may read them.
 public final class HostCounters: Sendable {
-    /// Times that a group of this node stood for election, and times that it won.
+    /// The number of elections in which this node was a candidate, over all groups.
     public let candidacies = Atomic<UInt64>(0)
+    /// The number of elections that this node won, over all groups.
     public let leaderships = Atomic<UInt64>(0)
     /// Gaps between turns that were longer than a few ticks.
     public let pauses = Atomic<UInt64>(0)
     /// Times that the log's disk was stuck.
     public let storageStalls = Atomic<UInt64>(0)
-    /// The loss time in force: what was set, or more where the network needs it.
+    /// The current loss time: the configured value, or more on a slow network.
     public let lossMilliseconds = Atomic<UInt64>(0)
     /// 1 while the store's background work makes no progress although writers wait for it.
     public let maintenanceStalled = Atomic<UInt64>(0)
-    /// Commands that clients were told are committed, by this node as leader.
+    /// The number of commands that this node, as leader, acknowledged as committed.
     public let committedCommands = Atomic<UInt64>(0)
+    /// The number of reads submitted for confirmation by quorum or lease.
     public let reads = Atomic<UInt64>(0)
+    /// The number of reads that the leader's lease confirmed.
     public let leaseReads = Atomic<UInt64>(0)
     /// Bytes of messages handed to the transport since the start, by the peer's name.
     public let peerBytes = Mutex<[String: UInt64]>([:])
     /// Time for which proposals were throttled because the store is behind.
     public let throttledNanoseconds = Atomic<UInt64>(0)
-    /// Bytes of proposals that are not answered, with what each of them takes beside its payload.
+    /// Bytes of unanswered proposals, including a fixed overhead for each.
     public let clientBytes = Atomic<UInt64>(0)
     /// Requests that wait: for a leader, for a quorum, for the store.
     public let waitingRequests = Atomic<UInt64>(0)
     /// Bytes of entries that were sent to followers and not acknowledged.
     public let bytesInFlight = Atomic<UInt64>(0)
+    /// The number of groups that receive ticks.
     public let groupsAwake = Atomic<UInt64>(0)
-    /// Partitions led here that lack a replica; see ``ReplicationWatch``.
+    /// The number of partitions led here that have a missing or lagging replica.
     public let underReplicatedPartitions = Atomic<UInt64>(0)
-    /// What is on its way to other members; once a second.
+    /// Replication lag and snapshot progress, refreshed once a second.
     public let progress = Mutex(ReplicationProgress())
 
+    /// Creates counters at zero.
     public init() {}
 
     static func add(_ amount: UInt64 = 1, to counter: borrowing Atomic<UInt64>) {
@@ -43,7 +48,7 @@ public final class HostCounters: Sendable {
 }
 
 extension ClusterHost {
-    /// Once a tick: what only the host's thread can sum up.
+    /// Refreshes the gauges that only the host's thread can compute. Called with each node heartbeat.
     func refreshCounters() {
         var waiting = parked.count + forwarded.count
         var bytes = 0

@@ -1,9 +1,8 @@
-// What a host needs from outside: somebody who writes its logs, somebody who reads old entries back, somebody who
-// carries bytes to peers. The Server gives threads and sockets, the simulator gives a virtual disk and a virtual
-// network; the host never waits for either, answers come back through its inbox.
+// The I/O that a host needs: writing logs, reading old entries and sending to peers. The server provides threads and
+// sockets; the simulator provides a virtual disk and network. The host never waits: results arrive in its inbox.
 public import Raft
 
-/// The outside of a ``ClusterHost``. Calls come from the host's thread and must return at once.
+/// Performs I/O for a ``ClusterHost``. Calls come from the host's thread and must return at once.
 public protocol HostEnvironment: AnyObject {
     /// Carries out log writes strictly in the order given, then posts ``HostEvent/stored(_:)`` for each.
     func submit(_ request: StorageRequest)
@@ -15,28 +14,32 @@ public protocol HostEnvironment: AnyObject {
     /// group has one at a time.
     func submit(_ task: ApplyTask)
 
-    /// Carries out background tasks around snapshots beside the log's writes, then posts ``HostEvent/snapshot(_:_:)``
-    /// for each. Strictly in the order given, save what is ``SnapshotTask/isIndependent``. What a task sends goes to
-    /// its lane as ``send(_:lane:to:)`` would.
+    /// Runs a snapshot task concurrently with log writes, then posts ``HostEvent/snapshot(_:_:)``.
+    ///
+    /// Tasks run in submission order unless ``SnapshotTask/isIndependent`` is set. A task's messages go to the snapshot
+    /// lane, as with ``send(_:lane:to:)``.
     func submit(_ task: SnapshotTask)
 
     /// Sends one batch of encoded messages. May drop it; must not block, must not reorder within a lane.
     func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID)
 
-    /// False while there is no connection, or only one on which what is sent may get lost.
+    /// Returns false while there is no connection to the peer, or only one that may lose messages.
     func canReach(_ peer: NodeID) -> Bool
 
-    /// Since when, on the clock of the host's turns, the oldest of the log writers' operations under way has been
-    /// running; nil when none is. Tells a disk that is stuck from one that has much to do.
+    /// Returns when the oldest running log operation started, on the host's clock; nil if none runs. This tells a
+    /// stalled disk from a busy one.
     func storageBusySince() -> UInt64?
 
-    /// Since when, on the same clock, the store's background work has finished nothing although writers wait for it;
-    /// nil when it gets on or has nothing to do.
+    /// Returns since when the store's maintenance has blocked writers without progress, on the host's clock; nil if it
+    /// makes progress or is idle.
     func maintenanceStuckSince() -> UInt64?
 }
 
 extension HostEnvironment {
+    /// By default, every peer is reachable.
     public func canReach(_ peer: NodeID) -> Bool { true }
+    /// By default, the disk never stalls.
     public func storageBusySince() -> UInt64? { nil }
+    /// By default, maintenance never stalls.
     public func maintenanceStuckSince() -> UInt64? { nil }
 }

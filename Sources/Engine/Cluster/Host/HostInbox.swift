@@ -7,18 +7,25 @@ public import Synchronization
 
 /// Something that happened outside the host's thread.
 public enum HostEvent: Sendable {
-    /// Messages of one peer, decoded by whoever received them.
+    /// Messages from one peer, decoded by the receiving thread.
     case received(from: NodeID, ReceivedMessages)
-    /// One chunk of a snapshot's file, received to where it stays.
+    /// A chunk of a snapshot file, received directly into its write buffer.
     case receivedChunk(from: NodeID, ReceivedChunk)
-    /// The connection to a peer came up or broke. A broken one is a hint that the peer may be dead.
+    /// The connection to a peer came up.
     case connected(NodeID)
+    /// The connection to a peer broke, which hints that the peer may be dead.
     case disconnected(NodeID)
+    /// A command should be replicated in a group.
     case propose(GroupID, Proposal)
+    /// A client wants to read a group's state.
     case read(GroupID, ReadRequest)
+    /// A log writer finished a storage request.
     case stored(StorageReceipt)
+    /// A read of old entries finished.
     case fetched(LogFetchResult)
+    /// A worker finished an apply task.
     case applied(ApplyOutcome)
+    /// A snapshot task finished.
     case snapshot(GroupID, SnapshotOutcome)
     /// The answer to a proposal that `to` forwarded to this node.
     case answer(to: NodeID, request: UInt64, result: Result<UInt64, RequestError>)
@@ -27,12 +34,12 @@ public enum HostEvent: Sendable {
 }
 
 extension HostEvent {
-    /// Decodes a batch of one peer; see ``PeerCodec``. For the thread that received it.
+    /// Decodes a peer's batch into an event. Call it on the receiving thread.
     public static func received(from peer: NodeID, messages: [UInt8]) -> HostEvent {
         .received(from: peer, ReceivedMessages(decoding: messages))
     }
 
-    /// Answers whoever asked for something that is not going to happen.
+    /// Fails the event if it is a proposal or a read.
     func refuse(_ error: RequestError) {
         switch self {
         case .propose(_, let proposal): proposal.answer(.failure(error))
@@ -41,17 +48,17 @@ extension HostEvent {
         }
     }
 
-    /// False for what a host that sleeps may learn when something else wakes it.
+    /// Whether the event must wake a sleeping host.
     var rousesHost: Bool {
         switch self {
         case .stored(let receipt): receipt.isExpected
-        // It wakes for its own heartbeats at least as often as it judges who is silent.
+        // Heartbeats can wait: the host wakes for its own at least as often as it checks for silent peers.
         case .received(_, let received): !received.isOnlySignOfLife
         default: true
         }
     }
 
-    /// What it holds, in bytes: a turn takes in a bounded amount.
+    /// The event's size in bytes, which counts against the turn's limit.
     var byteCount: Int {
         switch self {
         case .received(_, let messages): messages.byteCount
@@ -81,10 +88,10 @@ public struct ReceivedMessages: Sendable {
 
 /// Thread-safe queue in front of a ``ClusterHost``.
 public final class HostInbox: Sendable {
-    /// Bytes of proposals, of clients and of other nodes, that this node may owe an answer for.
+    /// The maximum bytes of unanswered proposals, from clients and peers together.
     static let clientBytesMax: UInt64 = 128 * 1024 * 1024
-    /// Bytes of bulk traffic that one turn takes in, so that it is over in a few milliseconds and the next one sees
-    /// what came in for control meanwhile.
+    /// The maximum bytes of bulk traffic per turn. It keeps a turn to a few milliseconds, so control traffic does not
+    /// wait long.
     static let turnBytesMax = 4 * 1024 * 1024
 
     struct Content {
@@ -95,22 +102,21 @@ public final class HostInbox: Sendable {
         var awake = false
     }
 
-    /// What the host behind this inbox counts of itself.
+    /// The host's metrics.
     public let counters = HostCounters()
-    /// What every member can read; see ``FeatureLevel``.
+    /// The cluster's feature level; see ``FeatureLevel``.
     public let featureLevel = Atomic<UInt32>(0)
-    /// Whether the cluster has come to one of the levels in ``FeatureLevel``: what is new there may be used from then
-    /// on, in commands and in files that an older version would have to open after a downgrade.
+    /// Returns whether the cluster has reached a ``FeatureLevel``. Only then may the level's features appear in
+    /// commands, or in files that an older version would open after a downgrade.
     public func allows(_ level: UInt32) -> Bool { featureLevel.load(ordering: .relaxed) >= level }
     /// The disk of the node is nearly full: it takes no command that makes its state grow.
     public let isDiskLow = Atomic<Bool>(false)
-    /// Bytes that the node may still take in as a follower; 0: it takes no entries that make its state grow. The
-    /// largest number until the disk was looked at.
+    /// Bytes that the node may still accept as a follower. At 0 it drops entries that grow its state. The value is
+    /// `.max` until the first disk check.
     public let followerRoom = Atomic<UInt64>(.max)
-    /// Bytes that it takes all the same for groups that have no majority without it. The host counts them down between
-    /// two looks at the disk.
+    /// Extra bytes for groups that have no majority without this node. The host counts them down between disk checks.
     public let followerReserve = Atomic<UInt64>(0)
-    /// What there is room for, as people are told.
+    /// The state of the disk, as reported to operators.
     public var diskRoom: DiskRoom {
         if followerRoom.load(ordering: .relaxed) == 0 { return .full }
         return isDiskLow.load(ordering: .relaxed) ? .low : .enough
@@ -120,15 +126,17 @@ public final class HostInbox: Sendable {
     private let content = Mutex(Content())
     private let wake: @Sendable () -> Void
 
+    /// Creates an empty inbox.
     /// - Parameters:
-    ///   - diagnostics: where the node reports trouble.
-    ///   - wake: rouses the host's thread; called from any thread, at most once between two turns.
+    ///   - diagnostics: receives the node's diagnostics.
+    ///   - wake: wakes the host's thread; called from any thread, at most once between two turns.
     public init(diagnostics: Diagnostics = Diagnostics(), wake: @escaping @Sendable () -> Void) {
         self.diagnostics = diagnostics
         self.wake = wake
     }
 
-    /// Queues an event. Proposals and reads are answered at once when the host is gone or drowning.
+    /// Queues an event. Proposals and reads fail at once if the host is closed; proposals also fail if too many are
+    /// waiting.
     public func post(_ event: HostEvent, lane: PeerLane = .bulk) {
         var event = event
         if case .propose(let group, let proposal) = event {
@@ -164,7 +172,8 @@ public final class HostInbox: Sendable {
             } else {
                 content.bulk.append(contentsOf: events)
             }
-            // Under the lock: a host that falls asleep has seen the event, or has said before whether it waits for it.
+            // Decide under the lock: a host going to sleep either sees the event or has already said whether to wake
+            // it.
             guard !content.awake, events.contains(where: { $0.rousesHost }) else { return false }
             content.awake = true
             return true
@@ -176,7 +185,7 @@ public final class HostInbox: Sendable {
         }
     }
 
-    /// Takes out all control traffic that waits, and bulk traffic in order, as much as a turn may take in.
+    /// Removes and returns all control events, and bulk events in order up to the turn's limit.
     func drain() -> (control: [HostEvent], bulk: [HostEvent], isAll: Bool) {
         content.withLock { content in
             let control = content.control
@@ -206,7 +215,7 @@ public final class HostInbox: Sendable {
         }
     }
 
-    /// Refuses everything that waits and everything that comes.
+    /// Refuses all queued and future events.
     func close() {
         let left = content.withLock { content in
             content.closed = true

@@ -1,5 +1,5 @@
-// Groups that get no turn any more while other threads still work on their files: whoever wants to open, move or delete
-// those files waits here until everything that was submitted has come back.
+// Removed groups whose files other threads still use. Code that opens, moves or deletes those files waits here until
+// all submitted tasks have finished.
 
 struct LeavingGroups {
     private struct Waiter {
@@ -15,7 +15,7 @@ struct LeavingGroups {
     /// The group was taken out of the host.
     mutating func add(_ group: Group) { if group.isInUse { groups.append(group) } }
 
-    /// Whether threads beside the host's still work on the files of a group that was taken out.
+    /// Whether other threads still use the files of a removed group.
     func isInUse(_ id: GroupID) -> Bool { groups.contains { $0.id == id } }
 
     /// Has `body` called as soon as nobody uses the group's files any more, with the next tick at the earliest.
@@ -32,13 +32,13 @@ struct LeavingGroups {
         return ready.map(\.body)
     }
 
-    /// Storage has carried out what was submitted for a group that was taken out.
+    /// Handles a storage receipt for a removed group.
     mutating func stored(_ receipt: StorageReceipt) {
         for group in groups where group.id == receipt.group { _ = group.log.complete(through: receipt.sequence) }
         groups.removeAll { !$0.isInUse }
     }
 
-    /// A worker has given the state machine of a group that was taken out back.
+    /// Handles the end of an apply task of a removed group.
     mutating func applied(_ outcome: ApplyOutcome) {
         for group in groups where group.id == outcome.group { group.applier.endWorking() }
         groups.removeAll { !$0.isInUse }

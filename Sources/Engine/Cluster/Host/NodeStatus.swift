@@ -1,12 +1,12 @@
-// What a node says of itself to people and probes.
+// A node's status for operators and health probes.
 
 /// Whether a node's disk has room for more.
 public enum DiskRoom: String, Hashable, Sendable {
-    /// Everything is taken.
+    /// The node accepts all writes.
     case enough
-    /// Clients' records and keys are refused.
+    /// The node refuses new records and keys from clients.
     case low
-    /// So are those that leaders send.
+    /// The node also drops new records and keys that leaders replicate to it.
     case full
 }
 
@@ -14,27 +14,27 @@ public enum DiskRoom: String, Hashable, Sendable {
 public struct NodeStatus: Hashable, Sendable {
     /// The node's name.
     public var nodeID: String
-    /// Made at formation; never changes.
+    /// The cluster's id, which is fixed when the cluster forms.
     public var clusterID: String
     /// `forming` until the cluster exists, then the role in the key-value group: Follower, Candidate or Leader.
     public var state: String
-    /// Of the key-value group.
+    /// The term of the key-value group.
     public var term: UInt64
-    /// Of the key-value group.
+    /// The commit index of the key-value group.
     public var commitIndex: UInt64
     /// Entries in the key-value group's log.
     public var logLength: UInt64
-    /// Of the key-value group; nil while none is known.
+    /// The leader of the key-value group, or nil if none is known.
     public var leader: MemberAddress?
     /// Whether this node leads the key-value group.
     public var isLeader: Bool
     /// True when the node knows a leader and has no storage failure: it can serve.
     public var isHealthy: Bool
-    /// Why it can't serve, when it can't.
+    /// The reason why the node can't serve, if any.
     public var problem: String?
     /// Groups that are out of service on this node.
     public var outages: [GroupOutage]
-    /// Of the cluster, as far as this node knows; see ``FeatureLevel``.
+    /// The cluster's feature level, as far as this node knows; see ``FeatureLevel``.
     public var featureLevel: UInt32 = 0
     /// Whether the node's disk has room.
     public var disk = DiskRoom.enough
@@ -59,7 +59,8 @@ public struct NodeStatus: Hashable, Sendable {
     }
 }
 
-/// A node that can be asked how it is. Immediate; never blocks.
+/// A source of a node's status.
 public protocol NodeStatusService: AnyObject, Sendable {
+    /// Returns the current status without blocking.
     func status() -> NodeStatus
 }

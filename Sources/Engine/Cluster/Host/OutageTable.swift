@@ -1,5 +1,4 @@
-// The groups that are out of service on this node, with the reason, and when each is tried again: what can pass by
-// itself is tried with growing delays.
+// The groups that are out of service on this node. Temporary failures are retried with exponential backoff.
 
 struct OutageTable {
     private struct Entry {
@@ -12,7 +11,7 @@ struct OutageTable {
     private var entries: [GroupID: Entry] = [:]
 
     var isEmpty: Bool { entries.isEmpty }
-    /// All of them, by group.
+    /// All outages, sorted by group.
     var all: [GroupOutage] { entries.values.map(\.outage).sorted { $0.group < $1.group } }
 
     func outage(of id: GroupID) -> GroupOutage? { entries[id]?.outage }
@@ -29,8 +28,8 @@ struct OutageTable {
     /// The group runs (again). Returns false when it was not out of service.
     mutating func remove(_ id: GroupID) -> Bool { entries.removeValue(forKey: id) != nil }
 
-    /// What is to be tried again now, by group; each is taken as under way.
-    /// - Parameter isInUse: threads still work on the files of a group.
+    /// Returns the retries that are due, sorted by group, and records them as running.
+    /// - Parameter isInUse: tells whether threads still use a group's files.
     mutating func drainDue(now: UInt64, isInUse: (GroupID) -> Bool) -> [@Sendable () -> Void] {
         var due: [@Sendable () -> Void] = []
         for (id, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.retryAt <= now {

@@ -1,5 +1,5 @@
-// Which peers' nodes are alive. One heartbeat a pair of nodes stands for those of all groups that sleep (CockroachDB's
-// store liveness, Redpanda's lightweight heartbeats): whoever is silent for too long is lost for every group.
+// Tracks which peers are alive. One heartbeat per pair of nodes replaces those of all sleeping groups (CockroachDB's
+// store liveness, Redpanda's lightweight heartbeats). A peer that is silent for too long is lost for every group.
 import Raft
 
 struct PeerWatch {
@@ -16,12 +16,12 @@ struct PeerWatch {
     private var quorum = Quorum.awaited(looks: 0)
 
     private enum Quorum {
-        /// Not heard since the start, in so many looks.
+        /// No majority was reachable in the `looks` checks since startup.
         case awaited(looks: Int)
         case heard, lost
     }
 
-    /// Looks without a majority after which a node that has just started says so: its peers may be starting too.
+    /// Checks without a majority before a starting node reports it. Its peers may be starting too.
     static let awaitedLooksMax = 40
 
     /// Anything from a peer shows that its node is alive.
@@ -44,7 +44,7 @@ struct PeerWatch {
         if lacksRoom { lackingRoom.insert(id) } else if !lackingRoom.isEmpty { lackingRoom.remove(id) }
     }
 
-    /// This process stood still, and must not judge others by its own absence.
+    /// Resets all last contacts after a pause of this process, during which peers only seemed silent.
     mutating func excuseAll(now: UInt64) {
         for position in peers.indices { peers[position].lastContact = now }
     }
@@ -52,10 +52,10 @@ struct PeerWatch {
     var known: [NodeID] { peers.map(\.id) }
     var alive: [NodeID] { peers.filter { !$0.isLost }.map(\.id) }
 
-    /// When a node that is alive was last heard.
+    /// The last contact with a peer; nil if it is lost or unknown.
     func lastContact(of id: NodeID?) -> UInt64? { peers.first { $0.id == id && !$0.isLost }?.lastContact }
 
-    /// Those that have just been silent for longer than `limit` nanoseconds; each is named once.
+    /// Returns the peers that have been silent for more than `limit` nanoseconds, once per loss.
     mutating func drainSilent(now: UInt64, limit: UInt64) -> [NodeID] {
         var silent: [NodeID] = []
         for position in peers.indices where !peers[position].isLost {

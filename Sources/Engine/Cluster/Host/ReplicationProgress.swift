@@ -2,10 +2,11 @@
 // for metrics. It only reads, once a second, on the host's thread.
 import Raft
 
-/// What is on its way between this node and the others.
+/// The replication lag of other members and the progress of snapshot transfers.
 public struct ReplicationProgress: Sendable, Hashable {
     /// Snapshots under way in one direction.
     public struct Transfers: Sendable, Hashable {
+        /// The number of running transfers.
         public var count = 0
         /// Bytes that are still to come.
         public var remainingBytes: UInt64 = 0
@@ -19,7 +20,9 @@ public struct ReplicationProgress: Sendable, Hashable {
 
     /// Entries that each other member has not confirmed, by its name: the sum over all groups that this node leads.
     public private(set) var entriesBehind: [String: UInt64] = [:]
+    /// The snapshots that this node is sending.
     public private(set) var sending = Transfers()
+    /// The snapshots that this node is receiving.
     public private(set) var receiving = Transfers()
 
     init() {}
@@ -34,7 +37,7 @@ public struct ReplicationProgress: Sendable, Hashable {
             let last = group.core.lastIndex
             for node in group.core.configuration.voters + group.core.configuration.learners where node != own {
                 let confirmed = group.core.matchIndex(of: node) ?? 0
-                // A leader that was just elected has yet to hear what the others have.
+                // A new leader does not know its followers' positions yet.
                 if confirmed == 0, group.core.isProbing(node), isAlive(node) { continue }
                 behind[node, default: 0] += last - min(last, confirmed)
             }

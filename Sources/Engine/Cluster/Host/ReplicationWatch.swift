@@ -3,11 +3,11 @@
 import Raft
 
 struct ReplicationWatch {
-    /// Between two looks at all groups, in nanoseconds; a replica may be so far behind.
+    /// Nanoseconds between checks, which is also the lag that a replica is allowed.
     static let interval: UInt64 = 1_000_000_000
 
     private var nextLook: UInt64 = 0
-    /// What the groups that this node leads had committed at the last look.
+    /// The commit index of each group led here, as of the last check.
     private var committed: [GroupID: LogIndex] = [:]
 
     mutating func isDue(now: UInt64) -> Bool {
@@ -16,9 +16,9 @@ struct ReplicationWatch {
         return true
     }
 
-    /// Counts the partitions led here of which a replica is not a voter yet, is down, or lacks what was committed at
-    /// the last look.
-    /// - Parameter all: who belongs to a group that was given no nodes of its own.
+    /// Counts the partitions led here with a replica that is not yet a voter, is down, or is behind the last check's
+    /// commit index.
+    /// - Parameter all: the target of a group without assigned nodes.
     mutating func countUnderReplicated(_ groups: [Group], orElse all: GroupTarget, isAlive: (NodeID) -> Bool) -> Int {
         var count = 0
         var next: [GroupID: LogIndex] = [:]

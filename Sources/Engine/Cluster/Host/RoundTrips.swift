@@ -1,16 +1,16 @@
-// How long messages to the other nodes and back take, and the election times that follow from it: a candidacy must
-// outlast its answers, and a leader must not miss a quorum whose answers are on their way (Jacobson's estimate, RFC
-// 6298). Measured between nodes, so that an idle node knows it too. Times only grow beyond what was set; leases and
-// promises count by what was set, which is equal on all members.
+// Estimates round-trip times (Jacobson, RFC 6298) and derives election timeouts from them. A candidacy must last until
+// its answers arrive, and a leader must not step down while a quorum's answers are in transit. Nodes measure even when
+// idle. Timeouts never fall below the configured values. Leases and promises always use the configured values, which
+// are equal on all members.
 import Raft
 
-/// What is known of the way to one peer and back.
+/// The round-trip estimate for one peer.
 struct RoundTrip {
     private var smoothed: UInt64 = 0
     private var deviation: UInt64 = 0
     private var isMeasured = false
 
-    /// Within so many nanoseconds an answer comes, nearly always.
+    /// Nanoseconds within which nearly every answer arrives.
     var answerTime: UInt64 { smoothed + 4 * deviation }
 
     mutating func note(_ sample: UInt64) {
@@ -19,29 +19,29 @@ struct RoundTrip {
             return
         }
         var error = sample > smoothed ? sample - smoothed : smoothed - sample
-        // A way that became much shorter has not become less certain: its times must be able to fall.
+        // A much shorter sample must not inflate the deviation, or the estimate could not fall.
         if sample < smoothed, error > deviation { error /= 8 }
         deviation = (3 * deviation + error) / 4
         smoothed = (7 * smoothed + sample) / 8
     }
 }
 
-/// The ways to all peers.
+/// The round-trip estimates for all peers.
 struct RoundTrips {
-    /// Between two questions to the peers, in nanoseconds: while something happens, and then twice as often while
-    /// answers take long, so that election times fall soon after a disturbance; and else.
+    /// Nanoseconds between echoes: while answers are slow, normally, and while idle. Slow links are measured twice as
+    /// often, so that election timeouts fall soon after a disturbance.
     static let slowEchoInterval: UInt64 = 100_000_000
     static let echoInterval: UInt64 = 200_000_000
     static let idleEchoInterval: UInt64 = 1_000_000_000
-    /// The loss time grows to so many times what was set.
+    /// The loss time grows to at most this multiple of the configured value.
     static let paceMax = 20
-    /// A longer way is none: what answers later than this is not counted on. In nanoseconds.
+    /// Longer samples are ignored. In nanoseconds.
     static let roundTripMax: UInt64 = 10_000_000_000
 
     private struct Way {
         let peer: NodeID
         var trip = RoundTrip()
-        /// Answers to questions from before are void: this node or the peer stood still meanwhile.
+        /// Echoes sent before this time are ignored, because this node or the peer was paused.
         var voidBefore: UInt64 = 0
         /// Nothing has come back since the answers were last made void.
         var isSilent = false
@@ -62,20 +62,20 @@ struct RoundTrips {
         return true
     }
 
-    /// A peer answered a question that was asked at `time`, a number that comes from outside.
+    /// Records the answer to an echo sent at `time`. The peer supplies `time`, so it is not trusted.
     mutating func note(answerTo time: UInt64, from peer: NodeID, now: UInt64) {
         guard time <= now, now - time <= Self.roundTripMax else { return }
         let position = position(of: peer)
         guard time >= ways[position].voidBefore else { return }
         if ways[position].isSilent {
-            // The first answer after a loss may have waited for TCP to try again, and so may all that was asked since.
+            // After a loss, TCP retransmission may have delayed this answer and those to all echoes sent so far.
             (ways[position].isSilent, ways[position].voidBefore) = (false, now)
         } else {
             ways[position].trip.note(now - time)
         }
     }
 
-    /// The peer, or this node, stood still: what comes late says nothing about the way.
+    /// Ignores outstanding echoes after a pause of either node: their delay says nothing about the network.
     mutating func voidAnswers(of peer: NodeID, now: UInt64) {
         let position = position(of: peer)
         (ways[position].voidBefore, ways[position].isSilent) = (now, true)
@@ -87,11 +87,11 @@ struct RoundTrips {
         return ways.count - 1
     }
 
-    /// Lets the election times follow what was measured; small changes are not worth it.
-    /// - Returns: true when they have changed.
+    /// Adapts the election timeouts to the estimates. Small decreases are ignored.
+    /// - Returns: true if the timeouts changed.
     mutating func updatePace(alive: [NodeID], settings: ClusterHost.Settings) -> Bool {
         let longest = ways.filter { alive.contains($0.peer) }.map(\.trip.answerTime).max() ?? 0
-        // A tick for the turns at both ends; on a near network that is all.
+        // Add one tick for processing at both ends. On a local network the total is that one tick.
         let ticks = Int(longest / settings.tickInterval) + 1
         guard ticks > answerTicks || ticks < answerTicks - answerTicks / 4 else { return false }
         answerTicks = ticks

@@ -1,6 +1,6 @@
-// Whether this node itself stands still: its process, its log's disk, or its store's background work. A node whose disk
-// is stuck goes on with ticks and messages, which is why nobody else would notice (etcd #13527, hashicorp/raft #666);
-// so it says so itself and gives up what it leads.
+// Detects stalls of this node's process, log disk and store maintenance. A node with a stalled disk still sends
+// heartbeats, so its peers would not notice (etcd #13527, hashicorp/raft #666). It must report the stall and resign its
+// leaderships itself.
 
 struct StallWatch {
     /// The end of the last pause of this process, on the host's clock.
@@ -11,16 +11,15 @@ struct StallWatch {
 
     mutating func notePause(until now: UInt64) { pauseEnd = now }
 
-    /// Takes in since when the log's disk has been busy with one operation. Returns true when it has just stalled.
+    /// Checks the age of the oldest running log operation. Returns true when a stall begins.
     mutating func watchStorage(busySince since: UInt64?, now: UInt64, limit: UInt64) -> Bool {
         let isStalled = hasLasted(since: since, now: now, limit)
         defer { isStorageStalled = isStalled }
         return isStalled && !isStorageStalled
     }
 
-    /// Takes in since when writers have waited for background work that finishes nothing. Returns true when that has
-    /// just become too long: a leader in this state stops the service of the whole cluster and would not be missed by
-    /// anybody.
+    /// Checks how long maintenance has blocked writers without progress. Returns true when a stall begins. A leader in
+    /// this state blocks the whole cluster, and no follower notices.
     mutating func watchMaintenance(stuckSince since: UInt64?, now: UInt64, limit: UInt64) -> Bool {
         let isStalled = hasLasted(since: since, now: now, limit)
         defer { isMaintenanceStalled = isStalled }
@@ -34,8 +33,7 @@ struct StallWatch {
         return true
     }
 
-    /// True when something that began then has been going on for longer than `limit`, pauses of this process not
-    /// counted.
+    /// Whether more than `limit` has passed since `since` and since the last process pause.
     private func hasLasted(since: UInt64?, now: UInt64, _ limit: UInt64) -> Bool {
         guard let since else { return false }
         let start = max(since, pauseEnd)

@@ -2,26 +2,30 @@
 public import Raft
 import Synchronization
 
+/// A thread-safe table of the status, leader and outage of each group.
 public final class StatusTable: Sendable {
     private let table = Mutex<[GroupID: GroupStatus]>([:])
     private let outageTable = Mutex<[GroupID: GroupOutage]>([:])
-    /// As the leaders themselves have said.
+    /// The leaders that peers have announced.
     private let leaderTable = Mutex<[GroupID: (term: Term, leader: NodeID)]>([:])
 
+    /// Creates an empty table.
     public init() {}
 
+    /// Stores the status of a local group.
     public func set(_ status: GroupStatus, of group: GroupID) {
         let before = table.withLock { $0.updateValue(status, forKey: group) }
         guard status.leader == nil, let lost = before?.leader else { return }
-        // It was lost: what it said of itself holds no more.
+        // The leader was lost, so its announcement is obsolete.
         leaderTable.withLock { if $0[group]?.leader == lost { $0[group] = nil } }
     }
 
+    /// Returns a group's status, or nil if the group does not run on this node.
     public func status(of group: GroupID) -> GroupStatus? {
         table.withLock { $0[group] }
     }
 
-    /// A node says that it leads a group.
+    /// Records a leader's announcement, unless one with a newer term is known.
     public func note(leader: NodeID, of group: GroupID, term: Term) {
         leaderTable.withLock { table in
             if let known = table[group], known.term > term { return }
@@ -29,7 +33,7 @@ public final class StatusTable: Sendable {
         }
     }
 
-    /// Who leads a group, whether it is on this node or not; nil while nobody is known to.
+    /// Returns the leader of a local or remote group, or nil if none is known.
     public func leader(of group: GroupID) -> NodeID? {
         let own = status(of: group)
         if let leader = own?.leader { return leader }
@@ -37,13 +41,13 @@ public final class StatusTable: Sendable {
         return told.leader
     }
 
-    /// The group is on this node no more.
+    /// Removes the status and outage of a group that left this node.
     public func forget(_ group: GroupID) {
         table.withLock { $0[group] = nil }
         outageTable.withLock { $0[group] = nil }
     }
 
-    /// The group exists no more.
+    /// Removes the announced leader of a deleted group.
     public func forgetLeader(of group: GroupID) { leaderTable.withLock { $0[group] = nil } }
 
     /// All groups, sorted.
@@ -53,7 +57,7 @@ public final class StatusTable: Sendable {
         }
     }
 
-    /// A group is out of service on this node, or (nil) no longer so.
+    /// Records a group's outage on this node; nil ends it.
     public func set(_ outage: GroupOutage?, of group: GroupID) {
         outageTable.withLock { $0[group] = outage }
         if outage != nil { table.withLock { $0[group] = nil } }

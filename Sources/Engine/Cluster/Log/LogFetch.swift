@@ -4,15 +4,22 @@ public import SegmentedLog
 
 /// A request for entries that are no longer in memory.
 public struct LogFetch: Sendable {
+    /// The reason for a read: to replicate entries to a follower, or to apply them.
     public enum Purpose: Hashable, Sendable { case replication, apply }
+    /// The group that needs the entries.
     public var group: GroupID
+    /// The reason for this read.
     public var purpose: Purpose
+    /// The log to read from.
     public var log: SegmentedLog
+    /// The first entry to read.
     public var from: LogIndex
+    /// The last entry to read, if the size limit allows.
     public var through: LogIndex
+    /// The size limit of the read, in bytes.
     public var maxBytes: Int
 
-    /// Reads. Blocks; call it on a thread that may.
+    /// Reads the entries. Call it on a thread that may block.
     public func perform() -> LogFetchResult {
         do throws(SegmentedLogError) {
             let frames = try log.read(from: from, through: through, maxBytes: maxBytes)
@@ -24,10 +31,14 @@ public struct LogFetch: Sendable {
     }
 }
 
+/// The result of a ``LogFetch``.
 public struct LogFetchResult: Sendable {
+    /// The request that this result answers.
     public var fetch: LogFetch
+    /// The entries read; empty after a failure.
     public var frames: FrameBatch
+    /// The error message, or nil on success.
     public var failure: String?
-    /// Whose trouble the failure is; reading never is the node's.
+    /// The scope of the failure. A failed read never stops the node.
     var scope = FailureScope.group(passes: true)
 }

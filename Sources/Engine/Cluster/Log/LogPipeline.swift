@@ -1,6 +1,6 @@
-// One group's log on its way to the disk and to its readers: the newest entries in memory, the storage requests that
-// are being gathered, and what may happen once each of them is durable. It never touches the disk itself: the host
-// hands the requests to a log writer and brings the receipts back.
+// The host's side of one group's log: the newest entries in memory, the storage requests being built, and the actions
+// that wait for each request to be durable. It does no I/O: the host passes the requests to a log writer and brings the
+// receipts back.
 import FileIO
 import Raft
 import SegmentedLog
@@ -10,12 +10,12 @@ struct LogPipeline {
     let group: GroupID
     let file: SegmentedLog
     private let hardStateFile: HardStateFile
-    /// Of what is appended from now on.
+    /// The durability of future appends.
     var durability: WriteDurability
 
     private var tail = LogTail()
     private var catchUp = CatchUpCache()
-    /// What the core wanted to read and memory did not have.
+    /// The first entry that the core needed and that was not in memory.
     private let pendingRead = PendingRead()
     private var isReadingForFollowers = false
     /// A read failed: the next one comes after this time on the host's clock.
@@ -25,12 +25,12 @@ struct LogPipeline {
     /// Offset that the next record gets.
     private(set) var nextOffset: UInt64
 
-    /// The request that this turn adds to, and what it is going to release.
+    /// The request being built in this turn, and the actions that wait for it.
     private var request: StorageRequest?
     private var release = StorageRelease()
     /// Finished requests that the host has not handed to storage yet.
     private var finished: [StorageRequest] = []
-    /// What waits for the requests that storage has, in their order.
+    /// The actions that wait for finished requests to be durable, in request order.
     private var awaiting: [StorageRelease] = []
     private var sequence: UInt64 = 0
 
@@ -78,7 +78,7 @@ struct LogPipeline {
             maxBytes: CatchUpCache.fetchBytes)
     }
 
-    /// The read is over. Its frames are of use when the log still holds them; see `isCurrent`.
+    /// Ends a read for followers. Caches the frames if the log still holds them (`isCurrent`).
     mutating func finishRead(_ frames: FrameBatch, isCurrent: Bool) {
         isReadingForFollowers = false
         if isCurrent { catchUp.insert(frames) }
@@ -93,9 +93,9 @@ struct LogPipeline {
         return true
     }
 
-    /// Forgets entries that are written and applied, as far as more than `keptBytes` are held.
+    /// Evicts written and applied entries while more than `keptBytes` are in memory.
     mutating func evict(applied: LogIndex, keeping keptBytes: Int) {
-        // What is only in the page cache can be read again as well.
+        // Entries that are only in the page cache can be read back too.
         let written = durability == .power ? file.durableIndex : file.lastIndex
         tail.evict(through: min(applied, written), keeping: keptBytes)
     }
@@ -104,8 +104,8 @@ struct LogPipeline {
 
     private let expectation = ReceiptExpectation()
 
-    /// Says whether the host has to be roused as soon as storage is done with what it has.
-    /// - Parameter isAwaited: something outside the log waits for that.
+    /// Sets whether the next storage receipt must wake the host.
+    /// - Parameter isAwaited: whether something outside the log waits for the receipt.
     func expectReceipts(isAwaited: Bool) {
         let isUrgent =
             isAwaited
@@ -115,7 +115,7 @@ struct LogPipeline {
         expectation.isUrgent.store(isUrgent, ordering: .relaxed)
     }
 
-    /// Storage has everything that it was given, and nothing is being gathered.
+    /// Whether no request is being built or written.
     var isIdle: Bool { request == nil && awaiting.isEmpty }
     /// Storage has requests that are not done.
     var isWriting: Bool { !awaiting.isEmpty }
@@ -142,9 +142,7 @@ struct LogPipeline {
     }
 
     /// Drops the entries from `index` on, in memory now and on disk before anything that follows.
-    /// - Parameter offset: where the records of the entry begin that takes the first one's place: both logs are the
-    ///   same
-    ///   up to there.
+    /// - Parameter offset: the base offset of the entry that replaces entry `index`. Both logs match up to there.
     mutating func truncate(from index: LogIndex, offset: UInt64) {
         finishRequest()
         begin()
@@ -167,21 +165,20 @@ struct LogPipeline {
         release.installed = point
     }
 
-    /// Marks the log's end as durable, or records how far it is; behind everything that was gathered.
+    /// Writes a sync marker or records the durable position, after all earlier requests.
     mutating func seal(_ seal: StorageRequest.Seal) {
         finishRequest()
         begin()
         request?.seal = seal
     }
 
-    /// A proposal is answered once what has been gathered so far is durable.
-    /// - Parameter base: the answer.
+    /// Answers a proposal with `base` once the current request is durable.
     mutating func whenDurable(answer proposal: Proposal, with base: UInt64) {
         release.answers.append((proposal, base))
     }
 
-    /// Holds messages that reveal durable state until everything given so far is durable.
-    /// - Returns: those that may leave at once, because nothing is under way.
+    /// Delays messages that reveal durable state until all requests so far are durable.
+    /// - Returns: the messages, if no request is pending and they may be sent at once.
     mutating func hold(_ messages: [Message]) -> [Message] {
         if request != nil {
             release.messages.append(contentsOf: messages)
@@ -198,7 +195,7 @@ struct LogPipeline {
         sequence += 1
         request.sequence = sequence
         release.sequence = sequence
-        // Who has received a snapshot says so when its state machine has taken it over.
+        // The host, not the log writer, acknowledges a snapshot: the state machine must adopt it first.
         if request.install == nil { swap(&request.answers, &release.messages) }
         request.expectation = expectation
         finished.append(request)
@@ -213,8 +210,8 @@ struct LogPipeline {
         return finished
     }
 
-    /// The group ends here: what storage has not been given is dropped.
-    /// - Returns: the proposals that wait for something to be durable, whatever becomes of it.
+    /// Drops the unsubmitted requests when the group closes.
+    /// - Returns: the proposals that waited for a write. Their outcome is unknown.
     mutating func giveUp() -> [Proposal] {
         let waiting = (awaiting.flatMap(\.answers) + release.answers).map(\.proposal)
         for place in awaiting.indices { awaiting[place].answers = [] }
@@ -225,8 +222,7 @@ struct LogPipeline {
         return waiting
     }
 
-    /// Everything up to a sequence number is durable.
-    /// - Returns: what that releases, in order.
+    /// Completes the requests up to `sequence` and returns their waiting actions, in order.
     mutating func complete(through sequence: UInt64) -> [StorageRelease] {
         let count = awaiting.prefix { $0.sequence <= sequence }.count
         defer { awaiting.removeFirst(count) }
@@ -234,7 +230,7 @@ struct LogPipeline {
     }
 }
 
-/// What may happen once a ``StorageRequest`` is durable.
+/// The actions that wait for a ``StorageRequest`` to be durable.
 struct StorageRelease {
     fileprivate(set) var sequence: UInt64 = 0
     fileprivate(set) var last: (index: LogIndex, term: Term)?

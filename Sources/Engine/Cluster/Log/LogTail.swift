@@ -1,17 +1,17 @@
-// The newest part of one group's log, in memory: what is not durable yet, not applied yet, or likely to be asked for by
-// a follower. Holds the very batches that go to disk and to peers; never copies a payload.
+// The newest entries of one group's log, in memory: those not yet durable, not yet applied, or likely to be needed by a
+// follower. Shares its batches with the disk and network paths instead of copying payloads.
 import Raft
 import SegmentedLog
 
 struct LogTail {
     /// Bytes that a group keeps for followers beyond what durability and apply need.
     static let keptBytesMax = 4 * 1024 * 1024
-    /// The same for all groups of a node; each has its part of it.
+    /// The budget that all groups of a node share equally.
     static let nodeBytesMax = 64 * 1024 * 1024
-    /// The smallest part.
+    /// The smallest share of a group.
     static let keptBytesMin = 64 * 1024
 
-    /// What each of so many groups keeps.
+    /// The share of each of `count` groups.
     static func keptBytes(ofGroups count: Int) -> Int {
         min(max(nodeBytesMax / max(count, 1), keptBytesMin), keptBytesMax)
     }
@@ -57,7 +57,7 @@ struct LogTail {
         }
     }
 
-    /// Forgets old batches, all of whose entries are at or below `index`, as far as more than `keptBytes` are held.
+    /// Evicts batches that end at or below `index` while more than `keptBytes` are in memory.
     mutating func evict(through index: LogIndex, keeping keptBytes: Int) {
         while head < batches.count - 1, byteCount > keptBytes, batches[head].lastIndex <= index {
             byteCount -= batches[head].byteCount
@@ -103,7 +103,7 @@ struct LogTail {
         return result
     }
 
-    /// The frames `from...through`, which must be in memory.
+    /// The frames `from...through`; nil unless all are in memory.
     func frames(from: LogIndex, through: LogIndex) -> FrameBatch? {
         guard contains(from), contains(through) else { return nil }
         let first = batches[position(of: from)]

@@ -1,9 +1,9 @@
-// When a log is sealed: its end marked as durable and its durable position recorded apart from it, so that damage, a
-// cut or a deletion can be told from a write that a crash interrupted. Never between writes: once a log has been idle
-// for a second, at most every ten seconds while it is not, and when the node stops.
+// Decides when to seal a log. Sealing writes a sync marker at the log's end and records the durable position in another
+// file. Recovery can then tell damage, truncation or deletion from a torn write. A log is sealed after one idle second
+// and at shutdown. A busy log only has its position recorded, at most every ten seconds.
 
 struct SealTimer {
-    /// Nothing was appended for so long: the log is sealed. In nanoseconds.
+    /// Nanoseconds without an append after which the log is sealed.
     static let idleTime: UInt64 = 1_000_000_000
     /// The durable position of a log that is never idle is recorded this often, in nanoseconds.
     static let busyTime: UInt64 = 10_000_000_000
@@ -20,7 +20,7 @@ struct SealTimer {
         lastRecord = now
     }
 
-    /// What is due now; the timer takes it as done.
+    /// Returns the seal that is due, if any, and records it as done.
     mutating func due(now: UInt64) -> StorageRequest.Seal? {
         guard isUnsealed else { return nil }
         if now - lastWrite >= Self.idleTime {

@@ -1,33 +1,40 @@
-// What a group wants written, and what comes back: the only way from a host to its logs. One request becomes one write
-// and one sync, shared with the requests that were queued behind it. Carried out on threads that may block.
+// Storage requests and their receipts: the only way for a host to write its logs. A request shares one write and one
+// sync with the requests queued behind it. Requests run on threads that may block.
 import Base
 public import FileIO
 public import Raft
 public import SegmentedLog
 import Synchronization
 
-/// What one turn has for one group's disk: hard state, then a received snapshot, then truncation, then entries, then
-/// one sync.
+/// One group's writes of one turn, in this order: hard state, received snapshot, truncation, entries, one sync.
 public struct StorageRequest: Sendable {
-    /// What is recorded of a log that nobody is writing to; see Docs/Decisions/0010-absence-is-evidence.md.
+    /// A way to record how far a log is durable; see Docs/Decisions/0010-absence-is-evidence.md.
     public enum Seal: Sendable {
-        /// How far the log is durable, beside the term and the vote.
+        /// Stores the durable position in the hard state file.
         case floor
-        /// The same in both slots, and a sync marker at the log's end.
+        /// Stores the durable position in both slots of that file and writes a sync marker at the log's end.
         case end
     }
 
+    /// The group that made the request.
     public var group: GroupID
-    /// Counts up within the group; completions must keep the order.
+    /// The request's number within its group. Requests must complete in this order.
     public var sequence: UInt64
+    /// The log to write to.
     public var log: SegmentedLog
+    /// The file that holds the group's term and vote.
     public var hardStateFile: HardStateFile
+    /// The hard state to store, if it changed.
     public var hardState: HardState?
+    /// A received snapshot that replaces the log and the state.
     public var install: SnapshotInstall?
+    /// The first entry to remove before appending.
     public var truncateFrom: LogIndex?
+    /// The entries to append.
     public var frames: [FrameBatch] = []
-    /// Done before the entries, which it says nothing about.
+    /// The seal to write. It precedes this request's entries and does not cover them.
     public var seal: Seal?
+    /// How durable the entries must be when the request completes.
     public var durability: WriteDurability
     /// Messages that may leave once this is durable, and wait for nothing else.
     var answers: [Message] = []
@@ -50,7 +57,7 @@ public struct StorageRequest: Sendable {
         }
     }
 
-    /// Hard state, snapshot and truncation; returns the entries that are left to append.
+    /// Performs every step before the append, and returns the entries to append.
     func prepare(with later: [StorageRequest]) throws -> FrameBatch {
         let hardState = later.last(where: { $0.hardState != nil })?.hardState ?? hardState
         if let install {
@@ -84,8 +91,8 @@ public struct StorageRequest: Sendable {
         return all
     }
 
-    /// What the log is known to hold, to be stored before this request's truncation: it moves with a hard state that is
-    /// stored anyway, and never claims what the truncation takes away.
+    /// The durable position to store before this request's truncation. It advances only when a hard state is stored
+    /// anyway, and never covers entries that the truncation removes.
     private func floor(isStoring: Bool) -> LogFloor {
         let known = hardStateFile.record.floor
         guard let truncateFrom else { return isStoring ? log.durableEnd : known }
@@ -93,15 +100,15 @@ public struct StorageRequest: Sendable {
         return isStoring || known.index >= truncateFrom || known.head > left.head ? left : known
     }
 
-    /// After entries were appended: a new segment is noted before anybody learns what is in it.
+    /// Records a new segment after an append, before its entries are acknowledged.
     func recordNewSegment() throws(SegmentedLogError) {
-        // A durable append covers what stands before it.
+        // A synced append also makes all earlier entries durable.
         if durability == .power { try hardStateFile.noteSynced() }
         if log.sealedIndex > hardStateFile.record.floor.head { try store(nil, floor: log.durableEnd) }
     }
 
-    /// The hard state that ``prepare(with:)`` would store first, where it may be stored earlier, with those of other
-    /// groups; nil when there is none.
+    /// The hard state that `prepare(with:)` would store first, if it may be stored early together with other groups'
+    /// hard states.
     func hardStateToStore(
         with later: some BidirectionalCollection<StorageRequest>
     ) -> (file: HardStateFile, record: HardStateRecord)? {
@@ -130,7 +137,7 @@ public struct StorageRequest: Sendable {
         return record
     }
 
-    /// Durable writes that ``perform(with:)`` takes.
+    /// Returns the number of durable writes that ``perform(with:)`` needs.
     public func syncs(with later: [StorageRequest] = []) -> Int {
         let all = [self] + later
         let syncsEntries = durability == .power && all.contains { !$0.frames.isEmpty }
@@ -145,20 +152,22 @@ public struct StorageRequest: Sendable {
     }
 }
 
-/// The end of a ``StorageRequest``: everything of the group up to `sequence` is durable, or it failed.
+/// The result of a ``StorageRequest``: the group's requests up to `sequence` are durable, or they failed.
 public struct StorageReceipt: Sendable {
+    /// The group that made the requests.
     public var group: GroupID
+    /// The number of the last request that this receipt covers.
     public var sequence: UInt64
+    /// The error message, or nil on success.
     public var failure: String?
-    /// Whose trouble the failure is.
     var scope = FailureScope.node
-    /// Those of the requests. The host sends what nobody has taken out with ``drainAnswers(of:)``.
+    /// The messages that waited for the requests. The host sends them unless `drainAnswers(of:)` removed them.
     private(set) var answers: [Message] = []
-    /// Bytes that were sent to each member in their place.
+    /// Bytes that the log writer sent to each peer on the host's behalf.
     private(set) var bytesSent: [(peer: NodeID, count: Int)] = []
     private var expectation: ReceiptExpectation?
 
-    /// Whether a host that sleeps has to be roused for it.
+    /// Whether the receipt must wake a sleeping host.
     var isExpected: Bool { expectation?.isUrgent.load(ordering: .relaxed) ?? true }
 
     /// Requests of one group were carried out together.
@@ -168,8 +177,9 @@ public struct StorageReceipt: Sendable {
         expectation = first.expectation
     }
 
-    /// Takes out what tells other members that they can count on this one's disk: whoever wrote it sends it at once, on
-    /// the control lane, and spares it the way through the host.
+    /// Removes the messages that waited for these writes and encodes them by peer.
+    ///
+    /// The log writer sends them at once on the control lane, which saves a trip through the host.
     public static func drainAnswers(of receipts: inout [StorageReceipt]) -> [(peer: NodeID, batch: PeerBatch)] {
         var batches: [(peer: NodeID, writer: ByteWriter)] = []
         for position in receipts.indices {
@@ -198,8 +208,8 @@ public struct StorageReceipt: Sendable {
     }
 }
 
-/// Whether anything waits for a group's log writes to be done: a host that sleeps is not roused for the others, and
-/// learns of them when it wakes. Written by the host, read by whoever posts receipts.
+/// Whether a group's receipts must wake a sleeping host. If not, the host handles them in its next turn. The host
+/// writes the flag; log writers read it.
 final class ReceiptExpectation: Sendable {
     let isUrgent = Atomic<Bool>(true)
 }

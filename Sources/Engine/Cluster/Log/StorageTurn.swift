@@ -1,11 +1,10 @@
-// The storage requests of many groups that a log writer found queued at the same time: which of them share a write, and
-// how all groups' writes go to the disk as one batch. Requests of one group run in order; requests of different groups
-// may run in any order.
+// Arranges a log writer's queued requests: it merges requests that can share a write, and batches the writes of all
+// groups. Requests of one group run in order; requests of different groups may run in any order.
 import SegmentedLog
 
-/// What one turn of a log writer does.
+/// The plan for one turn of a log writer.
 public struct StorageTurn {
-    /// In order; no group is twice in a batch.
+    /// The batches in execution order. A batch holds at most one run per group.
     public let batches: [[Run]]
 
     /// Requests of one group that share one write.
@@ -42,7 +41,7 @@ public struct StorageTurn {
         self.batches = batches.map { $0.filter(\.storesHardState) + $0.filter { !$0.storesHardState } }
     }
 
-    /// Carries out one batch, all groups' entries in one batch. Blocks; call it on a thread that may.
+    /// Performs one batch, appending all groups' entries together. Call it on a thread that may block.
     /// - Returns: the receipts in the order of the runs.
     public static func performTogether(_ batch: [Run]) -> [StorageReceipt] {
         if batch.count > 1 {
@@ -81,7 +80,7 @@ public struct StorageTurn {
 }
 
 extension StorageTurn.Run {
-    /// Begins with a received snapshot that takes the place of log and state.
+    /// Whether the run starts by installing a received snapshot.
     public var isInstall: Bool { self[0].install != nil }
 
     /// Holds a term or a vote.

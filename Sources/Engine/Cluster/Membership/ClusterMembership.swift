@@ -1,22 +1,24 @@
-// The members of the cluster as the controller group's log declares them: what should be. Each group's leader brings
-// its own configuration there step by step (ClusterHost+Membership.swift). A pure value; every replica that applied the
-// same commands holds the same one.
+// The desired membership of the cluster, as stored in the controller's log. Each group's leader reconciles its
+// configuration with it step by step (ClusterHost+Membership.swift). Replicas that applied the same commands hold the
+// same value.
 import Base
 public import Raft
 import Synchronization
 
-/// What a member is for.
+/// The role of a member in the cluster.
 public enum MemberRole: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
     /// Counts for majorities and may lead.
     case voter = 1
-    /// Receives everything and counts for nothing.
+    /// Receives all entries but does not count for majorities.
     case learner = 2
 
+    /// Parses `voter` or `learner`; nil for any other word.
     public init?(_ word: String) {
         guard let role = Self.allCases.first(where: { $0.description == word }) else { return nil }
         self = role
     }
 
+    /// The role's name: `voter` or `learner`.
     public var description: String {
         switch self {
         case .voter: "voter"
@@ -25,9 +27,13 @@ public enum MemberRole: UInt8, Hashable, Sendable, CaseIterable, CustomStringCon
     }
 }
 
+/// A member together with its role.
 public struct ClusterMember: Hashable, Sendable {
+    /// The member's identity and address.
     public var member: Member
+    /// Whether the member is a voter or a learner.
     public var role: MemberRole
+    /// Pairs a member with a role.
     public init(_ member: Member, role: MemberRole = .voter) {
         self.member = member
         self.role = role
@@ -36,18 +42,23 @@ public struct ClusterMember: Hashable, Sendable {
 
 /// A command to the controller that changes the members.
 public enum MembershipCommand: Hashable, Sendable {
+    /// Adds a member with the given role.
     case add(Member, MemberRole)
+    /// Removes a member. Its id can never be added again.
     case remove(name: String)
+    /// Makes a member a voter or a learner.
     case setRole(name: String, MemberRole)
-    /// A member is reached at another address. It says so itself, with its incarnation, so that only the very data
-    /// folder that is the member can move it.
+    /// Changes a member's address. The member sends this itself, with its incarnation, so that no other data folder can
+    /// move it.
     case move(name: String, incarnation: String, address: String)
 
     /// The first byte of an encoded command; the controller's other commands begin with others.
     public static let tags: ClosedRange<UInt8> = 2...5
-    /// Bytes of an address; host names have at most 253.
+    /// The maximum length of an address in bytes. Host names have at most 253.
     public static let addressBytesMax = 512
 
+    /// The command's encoding.
+    ///
     /// `u8 tag | u8 role | u64 id | name | incarnation | address`, each text with a u32 length; little endian.
     public var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -67,6 +78,7 @@ public enum MembershipCommand: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// Decodes a command; nil if the bytes are malformed.
     public init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), let role = reader.read(UInt8.self).flatMap(MemberRole.init(rawValue:)),
@@ -87,28 +99,34 @@ public enum MembershipCommand: Hashable, Sendable {
     }
 }
 
+/// The desired members of the cluster, as of one entry of the controller's log.
 public struct ClusterMembership: Hashable, Sendable {
     /// The controller's entry of the newest change; 0 for the founders.
     public private(set) var version: UInt64 = 0
-    /// By name.
+    /// The current members, sorted by name.
     public private(set) var members: [ClusterMember]
-    /// Whoever was a member once, under an id that must never come back.
+    /// The former members, whose ids must never be reused.
     public private(set) var removed: [Member] = []
 
+    /// Creates the first membership, in which every founder is a voter.
     public init(founders: [Member]) {
         members = founders.sorted { $0.name < $1.name }.map { ClusterMember($0) }
     }
 
-    /// As a node stored it.
+    /// Restores a stored membership.
     public init(version: UInt64, members: [ClusterMember], removed: [Member]) {
         self.version = version
         self.members = members.sorted { $0.member.name < $1.member.name }
         self.removed = removed
     }
 
+    /// Returns the current member with this name, if any.
     public func member(named name: String) -> ClusterMember? { members.first { $0.member.name == name } }
+    /// Returns the current member with this id, if any.
     public func member(_ id: NodeID) -> ClusterMember? { members.first { $0.member.id == id } }
+    /// The ids of the voters.
     public var voters: [NodeID] { members.filter { $0.role == .voter }.map(\.member.id) }
+    /// The ids of the learners.
     public var learners: [NodeID] { members.filter { $0.role == .learner }.map(\.member.id) }
 
     /// The configuration of a group that begins now.
@@ -116,7 +134,7 @@ public struct ClusterMembership: Hashable, Sendable {
         GroupMembership(configuration: Configuration(voters: voters, learners: learners), version: version)
     }
 
-    /// Carries out a command of the entry `index`, or says why not.
+    /// Applies the command of entry `index`. Returns the reason if it is refused.
     public mutating func apply(_ command: MembershipCommand, at index: LogIndex) -> RequestError? {
         switch command {
         case .add(let member, let role):
@@ -166,8 +184,8 @@ public struct ClusterMembership: Hashable, Sendable {
         return nil
     }
 
-    /// The same members, one of them at another address; the version stays. For what a node knows before the log says
-    /// it.
+    /// Returns a copy with a new address for one member and the same version. Use it for an address that the log does
+    /// not record yet.
     public func reaching(_ id: NodeID, at address: String) -> ClusterMembership {
         var membership = self
         for position in members.indices where members[position].member.id == id {
@@ -187,27 +205,30 @@ public struct ClusterMembership: Hashable, Sendable {
     }
 }
 
-/// The members as every thread of a node may read them; written on the host's thread only.
+/// The cluster's members. Any thread may read them; only the host's thread writes them.
 public final class MembershipTable: Sendable {
     private let content: Mutex<ClusterMembership>
-    /// This node, which knows its own address better than the log does until the log has it.
+    /// This node. Its actual address overrides the one in the log.
     private let own: Member?
 
+    /// Creates a table. The address of `own` overrides the one that any membership records for that node.
     public init(_ membership: ClusterMembership, own: Member? = nil) {
         self.own = own
         content = Mutex(own.map { membership.reaching($0.id, at: $0.address) } ?? membership)
     }
 
+    /// The newest membership that this node knows.
     public var current: ClusterMembership {
         content.withLock { $0 }
     }
 
-    /// Takes what the controller's log says, unless that is older than what the node knew when it started.
+    /// Adopts a membership from the controller's log, unless it is older than the current one.
     func take(_ membership: ClusterMembership) {
         let membership = own.map { membership.reaching($0.id, at: $0.address) } ?? membership
         content.withLock { if membership.version >= $0.version { $0 = membership } }
     }
 
+    /// Returns the name and address of a current or removed member; nil if the node is unknown.
     public func address(of node: NodeID?) -> MemberAddress? {
         guard let node else { return nil }
         let current = current

@@ -1,20 +1,20 @@
-// What commands the members of a cluster can all read. A command of a newer kind must not be committed while a member
-// would fail on it, so that replicas of different versions stay equal. The level is state of the controller's log: it
-// goes up, one command at a time, once every member has said in a handshake that it can read that much, and never down.
-// A node that can read less is refused from then on.
+// The feature level says which commands all members can read. To keep replicas of different versions equal, a newer
+// command must not be committed while any member would fail on it. The controller's log stores the level. A command
+// raises it once every member has announced support in a handshake; it never falls. Nodes that support less are refused
+// from then on.
 import Base
 
-/// The levels; each kind of command names the one that it needs.
+/// The feature levels that newer kinds of commands require.
 public enum FeatureLevel {
-    /// What this version can read.
+    /// The highest level that this version supports.
     public static let supported: UInt32 = 5
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
-    /// A member that says where it is reached now (tag 5 of the controller's commands).
+    /// Changes of a member's address (tag 5 of the controller's commands).
     public static let memberMove: UInt32 = 1
-    /// Topics that are placed on some of the members, deleted, and changed, and ids for producers (tags 6 to 12 and 14
-    /// of the controller's commands), and nodes that tell what they lead. From here on the controller's log is cut:
-    /// members can take over its state.
+    /// Topic placement, deletion and changes, producer ids (tags 6 to 12 and 14 of the controller's commands), and
+    /// leader announcements. From this level on, the controller's log is trimmed, because members can install its
+    /// snapshots.
     public static let topicPlacement: UInt32 = 2
 
     /// The setting `flush` of topics (key 6 in their settings).
@@ -29,7 +29,7 @@ public enum FeatureLevel {
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 
-    /// `u8 16 | u32 level`, little endian.
+    /// Encodes the command that raises the level: `u8 16 | u32 level`, little endian.
     public static func command(raisingTo level: UInt32) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(commandTag)

@@ -1,5 +1,4 @@
-// What the members of the cluster can read, as they said in handshakes, and when the controller's leader raises the
-// common level.
+// Tracks the feature levels that members announced in handshakes, and decides when to raise the cluster's level.
 import Raft
 
 struct FeatureLevels {
@@ -9,12 +8,12 @@ struct FeatureLevels {
     private(set) var supported: [NodeID: UInt32] = [:]
     private var nextRaise: UInt64 = 0
 
-    /// Nil for a node that was never heard: of it nothing is assumed.
+    /// The level that a node announced; nil before its first handshake.
     subscript(node: NodeID) -> UInt32? { supported[node] }
 
     mutating func note(_ level: UInt32, of node: NodeID) { supported[node] = level }
 
-    /// The level to which the cluster's can be raised now; nil when that is not more than `current`.
+    /// The level to raise the cluster to now; nil if it would not exceed `current`.
     mutating func nextLevel(above current: UInt32, members: [ClusterMember], now: UInt64) -> UInt32? {
         guard now >= nextRaise else { return nil }
         let common = members.map { supported[$0.member.id] ?? 0 }.min() ?? 0
@@ -23,7 +22,7 @@ struct FeatureLevels {
         return min(common, FeatureLevel.supported)
     }
 
-    /// Of each member that can't read `level`, or was never heard: its name.
+    /// The names of the members not known to support `level`.
     func missing(_ level: UInt32, among members: [ClusterMember]) -> [String] {
         members.filter { (supported[$0.member.id] ?? 0) < level }.map(\.member.name)
     }

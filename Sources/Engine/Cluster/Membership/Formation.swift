@@ -1,23 +1,25 @@
-// How nodes that were given nothing but each other's addresses become one cluster, and whom a formed cluster lets in. A
-// pure value: what was heard comes in, a decision comes out. All members must reach the same decision from the same
-// facts, whatever the order in which they heard them; a node that is not sure does not form.
+// Forms a cluster from nodes that know only each other's addresses, and decides which nodes a formed cluster admits.
+// The logic is pure. All members must reach the same decision from the same handshakes, in any order. A node in doubt
+// does not form a cluster.
 
-/// What one node says of itself in a handshake.
+/// A node's description of itself in a handshake.
 public struct PeerView: Hashable, Sendable {
+    /// The sending node.
     public var member: Member
-    /// Nil until the cluster has formed.
+    /// The id of the sender's cluster; nil until it has formed.
     public var clusterID: String?
     /// Members of the formed cluster; while forming, the nodes heard of so far, itself included.
     public var members: [Member]
-    /// Nodes it expects, itself included.
+    /// The number of nodes that the sender expects, including itself.
     public var expected: Int
     /// The members with which the formed cluster began.
     public var founders: [Member]
-    /// It asks to be added to a cluster that has formed.
+    /// Whether the sender asks to join an existing cluster.
     public var isJoining = false
-    /// Nil from a version that did not count its starts.
+    /// The sender's current start; nil from versions that don't count their starts.
     public var run: NodeRun?
 
+    /// Creates the view of a node that is not joining.
     public init(member: Member, clusterID: String?, members: [Member], expected: Int, founders: [Member] = []) {
         self.member = member
         self.clusterID = clusterID
@@ -29,7 +31,9 @@ public struct PeerView: Hashable, Sendable {
 
 /// A cluster with a fixed identity, and its members as far as this node knows them.
 public struct FormedCluster: Hashable, Sendable {
+    /// The cluster's id, which never changes.
     public var id: String
+    /// The newest membership that this node knows.
     public private(set) var membership: ClusterMembership
     /// The members that its logs start from.
     public var founders: [Member]
@@ -39,29 +43,30 @@ public struct FormedCluster: Hashable, Sendable {
         self.init(id: id, founders: members, membership: ClusterMembership(founders: members))
     }
 
+    /// Creates a cluster whose members may differ from its founders.
     public init(id: String, founders: [Member], membership: ClusterMembership) {
         self.id = id
         self.founders = founders.sorted { $0.id < $1.id }
         self.membership = membership
     }
 
+    /// The current members, sorted by id.
     public var members: [Member] { membership.members.map(\.member).sorted { $0.id < $1.id } }
 
-    /// Takes newer members; false when these are older than the known ones, or the same.
+    /// Adopts a membership if its version is newer, and returns whether it did.
     public mutating func take(_ newer: ClusterMembership) -> Bool {
         guard newer.version > membership.version else { return false }
         membership = newer
         return true
     }
 
-    /// Whether a node was a member with this very data folder, and is none any more.
+    /// Returns whether the member with this name and data folder was removed.
     public func hasRemoved(_ member: Member) -> Bool {
         membership.removed.contains { $0.name == member.name && $0.incarnation == member.incarnation }
     }
 
-    /// What a refused node is told: that it does not belong, and what its operator may have got wrong. The same for
-    /// every reason, and without a name or id but the caller's own, so that a stranger learns nothing; the reason is
-    /// for the log.
+    /// The message for a refused node, with the likely causes. It is the same for every cause and names only the
+    /// caller, so that a stranger learns nothing. The actual reason goes to the log.
     static func strangerSentence(to name: String) -> String {
         "\(name) is not a member of cluster (whose id is told to members only): the address may be wrong; or the "
             + "node has to be "
@@ -70,15 +75,16 @@ public struct FormedCluster: Hashable, Sendable {
             + "replaced; the log of the node that answered says which"
     }
 
-    /// What the caller of a refused handshake is told. One that was a member with this data folder hears of its
-    /// removal.
+    /// Returns the refusal to send to a caller, or nil if it is admitted. Only a removed member learns the actual
+    /// reason.
     public func told(_ view: PeerView) -> String? {
         guard let refusal = refusal(of: view) else { return nil }
         return hasRemoved(view.member) ? refusal : Self.strangerSentence(to: view.member.name)
     }
 
-    /// Why a node may not talk to this cluster, for the log; nil when it may. The check is against mistakes: whoever
-    /// knows a member's name and incarnation passes for it.
+    /// Returns the reason for refusing a node, for the log; nil if it is admitted.
+    ///
+    /// The check catches mistakes, not attacks: anyone who knows a member's name and incarnation passes.
     public func refusal(of view: PeerView) -> String? {
         let name = view.member.name
         if let other = view.clusterID, other != id {
@@ -106,12 +112,15 @@ public struct FormedCluster: Hashable, Sendable {
 
 /// A cluster in the making, as one of its future members sees it.
 public struct Formation: Sendable {
+    /// This node.
     public let member: Member
+    /// The number of founding nodes, including this one.
     public let expected: Int
     /// This node waits until somebody adds it to the cluster that its peers belong to.
     public let isJoining: Bool
     private var heard: [PeerView] = []
 
+    /// Starts a formation with no known peers. `expected` must be at least 1.
     public init(member: Member, expected: Int, isJoining: Bool = false) {
         precondition(expected >= 1, "a cluster has at least one node")
         self.member = member
@@ -119,15 +128,15 @@ public struct Formation: Sendable {
         self.isJoining = isJoining
     }
 
-    /// This node and those it has heard of, by name.
+    /// This node and the peers that it knows, sorted by name.
     public var known: [Member] {
         (heard.map(\.member) + [member]).sorted { $0.name < $1.name }
     }
 
-    /// Takes in what a peer said. Returns why the two can't form one cluster, nil when they can.
+    /// Records a peer's handshake. Returns why the two nodes can't form a cluster, or nil if they can.
     public mutating func hear(_ view: PeerView) -> String? {
         if isJoining {
-            // Whatever the address: it may have been started at another one since it was added.
+            // Ignore the address: this node may have restarted at another one since it was added.
             guard view.clusterID != nil,
                 view.members.contains(where: {
                     $0.id == member.id && $0.name == member.name && $0.incarnation == member.incarnation
@@ -154,14 +163,14 @@ public struct Formation: Sendable {
                 return "\(view.member.name) would be node \(known.count + 1) of \(expected)"
             }
         }
-        // The first words of a peer name nobody else, see PeerDirectory; they don't take back what it said before.
+        // A peer's first message lists no members (see PeerDirectory). It must not overwrite an earlier list.
         if view.members.isEmpty, heard.contains(where: { $0.member == view.member }) { return nil }
         heard.removeAll { $0.member.name == view.member.name }
         heard.append(view)
         return nil
     }
 
-    /// What the sender of a refused view is told: nothing of this node and of those it has heard of.
+    /// Returns the refusal to send to a peer. It names neither this node nor other peers.
     public func told(_ view: PeerView) -> String {
         if view.member.name == member.name { return "two nodes have the same name; give each its own --id" }
         if view.expected != expected {
@@ -171,12 +180,12 @@ public struct Formation: Sendable {
         return FormedCluster.strangerSentence(to: view.member.name)
     }
 
-    /// The cluster, once every expected node has said that it knows exactly the same nodes, or one that has already
-    /// formed says that this node is a member.
+    /// The formed cluster, or nil until then. It forms when all expected nodes report the same members, or when a node
+    /// of an existing cluster lists this node as a member.
     public var outcome: FormedCluster? {
         if let formed = heard.first(where: { $0.clusterID != nil }), let id = formed.clusterID {
             let founders = formed.founders.isEmpty ? formed.members : formed.founders
-            // What they are to be is learned from the controller's log; its version here is older than any.
+            // The roles come later from the controller's log. Version 0 is older than any entry there.
             let membership = ClusterMembership(
                 version: 0, members: formed.members.map { ClusterMember($0) }, removed: [])
             return FormedCluster(id: id, founders: founders, membership: membership)

@@ -1,25 +1,25 @@
-// One group's members on this node: who they were as of each entry, and the step that a leader does next to bring them
-// to what the controller's log declares. One change at a time: a newcomer first follows as a learner, and counts only
-// once it is nearly caught up, so that no majority ever waits for an empty log.
+// A group's membership history, and the leader's next step towards the desired membership. Changes happen one at a
+// time. A newcomer starts as a learner and votes only once it has nearly caught up, so that no majority waits for an
+// empty log.
 import Raft
 
 /// What a leader does next about its group's members.
 enum MembershipStep: Equatable {
     case nothing
     case change(ConfigurationChange)
-    /// This leader must go before it can be removed.
+    /// The leader must hand over before it can be removed or demoted.
     case stepAside
 }
 
 struct GroupMembers {
-    /// A learner that lacks at most so many entries is promoted.
+    /// The most entries that a learner may lack when it is promoted.
     static let promotionEntriesMax: UInt64 = 256
 
-    /// Who the members were, and every change of them in the log.
+    /// The base membership and every later change in the log.
     private(set) var history: MembershipHistory
-    /// Who they should be; nil: the members of the cluster.
+    /// The desired members; nil means all members of the cluster.
     private(set) var assigned: GroupTarget?
-    /// The target that the group is known to have reached; nil when it has to be looked at.
+    /// The version of the target that the group has reached; nil if it must be checked again.
     private var observedVersion: UInt64?
     /// When that was noticed, on the host's clock.
     private(set) var reachedAt: UInt64 = 0
@@ -32,7 +32,7 @@ struct GroupMembers {
         observedVersion = nil
     }
 
-    /// The newest entry that changed the members, or behind which their record begins.
+    /// The index of the newest membership change, or of the history's base.
     var lastChange: LogIndex { history.changes.last?.index ?? history.base.index }
 
     /// Whether the group has the members that it should have.
@@ -54,13 +54,13 @@ struct GroupMembers {
         observedVersion = nil
     }
 
-    /// What a leader does to bring its group to `target`. Nothing while it knows less than whoever did the last step: a
-    /// target that is older than what the group has acted on is history.
+    /// Returns the leader's next step towards `target`. Ignores a target older than the one that the group last acted
+    /// on.
     /// - Parameters:
-    ///   - applied: the newest applied entry, as of which the members count.
-    ///   - mayRemove: a removal may be proposed already.
-    ///   - mayAdd: another replica may begin to fill up.
-    ///   - isGone: a node has left the cluster, so that nothing is won by waiting for its replacement.
+    ///   - applied: the applied index, which determines the current members.
+    ///   - mayRemove: whether a removal may be proposed yet.
+    ///   - mayAdd: whether another replica may start to catch up.
+    ///   - isGone: tells whether a node has left the cluster. Its removal need not wait for a replacement.
     mutating func nextStep(
         towards target: GroupTarget, core: RaftCore, applied: LogIndex, mayRemove: Bool, mayAdd: Bool, now: UInt64,
         isGone: (NodeID) -> Bool
@@ -76,7 +76,7 @@ struct GroupMembers {
         return step
     }
 
-    /// A learner that never answered is not caught up, however short the log: its vote could never be had.
+    /// A learner that never answered is not caught up, however short the log: it might never vote.
     static func isCaughtUp(match: LogIndex?, lastIndex: LogIndex) -> Bool {
         guard let match, match > 0 else { return false }
         return match + promotionEntriesMax >= lastIndex

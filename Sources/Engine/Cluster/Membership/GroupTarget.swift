@@ -1,20 +1,21 @@
-// Who should belong to one group, as the controller's log says: the members of the cluster, or the replicas that a
-// partition was given. Each group's leader brings its own configuration there step by step.
+// A group's desired membership from the controller's log: all members of the cluster, or a partition's assigned
+// replicas. The group's leader reconciles its configuration with it step by step.
 public import Raft
 
 /// The desired members of one group.
 public struct GroupTarget: Hashable, Sendable {
-    /// The controller's entry that says so; 0 for the members with which the cluster began.
+    /// The index of the controller entry that set this target; 0 for the founders.
     public var version: UInt64
-    /// Ascending.
+    /// The desired voters, in ascending order.
     public var voters: [NodeID]
-    /// Ascending.
+    /// The desired learners, in ascending order.
     public var learners: [NodeID]
     /// Nodes that still hold a replica and give it up once no configuration has them any more.
     public var leaving: [NodeID]
-    /// Leads whenever it can; nil: any voter.
+    /// The node that should lead whenever it can; nil means any voter.
     public var preferredLeader: NodeID?
 
+    /// Creates a target and sorts its voters and learners.
     public init(
         version: UInt64, voters: [NodeID], learners: [NodeID] = [], leaving: [NodeID] = [],
         preferredLeader: NodeID? = nil
@@ -26,13 +27,13 @@ public struct GroupTarget: Hashable, Sendable {
         self.preferredLeader = preferredLeader
     }
 
-    /// The configuration that a group has once it is there.
+    /// The configuration of a group that has reached this target.
     public var configuration: Configuration { Configuration(voters: voters, learners: learners) }
 
     func contains(_ node: NodeID) -> Bool { voters.contains(node) || learners.contains(node) }
 }
 
 extension ClusterMembership {
-    /// What groups want that have a replica on every member.
+    /// The target of groups that have a replica on every member.
     public var target: GroupTarget { GroupTarget(version: version, voters: voters, learners: learners) }
 }

@@ -1,19 +1,20 @@
-// Where the history of a group's members begins: its members as of one entry, durable before anything of the log up to
-// that entry may go. Everything later is in the log itself, as membership frames, so that it needs no second record:
-// who the members were as of any entry is this base and the changes up to there. Blocks; never used on the host's
-// thread.
+// Stores the base of a group's membership history: its members as of one entry. The base must be durable before the log
+// is trimmed up to that entry. Later changes exist only in the log, as membership frames. Calls block, so the host's
+// thread never makes them.
 import Base
 import CEngine
 public import FileIO
 public import Raft
 public import SegmentedLog
 
-/// The members of a group as of one entry, and every change behind it that the log holds.
+/// A group's members as of one entry, and every later change in the log.
 public struct MembershipHistory: Sendable {
+    /// The entry at which the history starts, with the members as of that entry.
     public private(set) var base: (index: LogIndex, membership: GroupMembership)
-    /// Ascending; committed or not.
+    /// The changes after the base in log order, committed or not.
     public private(set) var changes: [(index: LogIndex, change: VersionedChange)]
 
+    /// Creates a history from a base and the changes after it.
     public init(
         base: (index: LogIndex, membership: GroupMembership), changes: [(index: LogIndex, change: VersionedChange)] = []
     ) {
@@ -40,7 +41,7 @@ public struct MembershipHistory: Sendable {
         changes.removeAll { $0.index >= index }
     }
 
-    /// A change was applied; what stood at its index or behind it and was not is void.
+    /// Records a change and drops any recorded change at or after its index.
     mutating func add(_ change: VersionedChange, at index: LogIndex) {
         changes.removeAll { $0.index >= index }
         changes.append((index, change))
@@ -52,16 +53,19 @@ public struct MembershipFile: Sendable {
     private static let magic = Array("SGM1".utf8)
     private static let entriesBytesMax = 1 << 20
 
+    /// The path of the file.
     public let path: String
+    /// The file system that holds the file.
     public let fileSystem: any FileSystem
 
+    /// Creates a handle without touching the disk.
     public init(path: String, fileSystem: any FileSystem) {
         self.path = path
         self.fileSystem = fileSystem
     }
 
-    /// Reads the base, or writes the first one, and adds the changes that the log holds.
-    /// - Parameter initial: the members of the group before any change; only used when the file is missing.
+    /// Reads the base and adds the changes from `log`. If the file is missing, stores `initial` as the base.
+    /// - Throws: if I/O fails, the file is damaged or does not fit the log, or a change can't be decoded.
     public func open(initial: GroupMembership, log: SegmentedLog) throws(SegmentedLogError) -> MembershipHistory {
         let base: (index: LogIndex, membership: GroupMembership)
         if let stored = try load() {
@@ -86,7 +90,7 @@ public struct MembershipFile: Sendable {
         return history
     }
 
-    /// The log must go on where the base ends: without a gap, and without having lost what the base covers.
+    /// Checks that the log continues the base without a gap and does not end before it.
     private static func check(
         _ index: LogIndex, against log: SegmentedLog, _ path: String
     ) throws(SegmentedLogError) {
@@ -116,7 +120,8 @@ public struct MembershipFile: Sendable {
         }
     }
 
-    /// Nil when there is no such file.
+    /// Reads the base; nil if the file does not exist.
+    /// - Throws: if the file is unreadable or damaged.
     public func load() throws(SegmentedLogError) -> (index: LogIndex, membership: GroupMembership)? {
         let bytes: [UInt8]?
         do throws(FileIOError) {

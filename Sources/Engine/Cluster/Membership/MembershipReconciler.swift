@@ -1,35 +1,33 @@
-// What the controller's log declares the members to be, and when this node does the next step towards it: its leaders
-// reconcile their groups, a node that moved says where it is, and a node that is no member any more hands over and
-// ends.
+// Holds the desired membership and times this node's steps towards it. Leaders reconcile their groups, a moved node
+// reports its address, and a removed node hands over and stops.
 import Raft
 
 struct MembershipReconciler {
-    /// Between two looks at the groups, in nanoseconds: while something is on its way to where it should be, and else.
+    /// Nanoseconds between checks of the groups: while reconciling, and once all have reached their targets.
     static let interval: UInt64 = 50_000_000
     static let settledInterval: UInt64 = 1_000_000_000
-    /// The controller group keeps a removed node for so long, so that the node learns of its removal there.
+    /// How long the controller group keeps a removed node, so that the node learns of its removal.
     static let farewellTime: UInt64 = 1_000_000_000
-    /// A removed node ends after this, whether its groups have let it go or not, unless partitions still need it.
+    /// A removed node stops after this time even if groups still list it, unless a partition needs it.
     static let departureTime: UInt64 = 3_000_000_000
-    /// Between two tries of a node to have something recorded by the controller: its new address, or that replicas are
-    /// where they should be.
+    /// The retry interval for reporting a new address or reached targets to the controller.
     static let recordInterval: UInt64 = 500_000_000
-    /// Partitions for which one leader fills up new replicas at a time.
+    /// The most partitions per leader whose new replicas catch up at the same time.
     static let fillingMax = 4
-    /// A node leads a partition for so long before it yields to the partition's preferred leader.
+    /// How long a node leads a partition before it yields to the preferred leader.
     static let preferredLeaderDelay: UInt64 = 10_000_000_000
-    /// A group has had the members that it should have for so long, and told all of them, before others delete theirs.
+    /// How long a group stays at its target before old replicas are deleted, so that all members learn of the change.
     static let settledTime: UInt64 = 1_000_000_000
-    /// Leaderships that one look hands to preferred leaders.
+    /// The most transfers to preferred leaders per check.
     static let yieldsMax = 8
 
-    /// What the controller's log declares, as far as this node has applied it.
+    /// The desired membership, as far as this node has applied the controller's log.
     private(set) var declared: ClusterMembership
-    /// What groups want that have a replica on every member.
+    /// The target of groups that have a replica on every member.
     private(set) var target: GroupTarget
     private var nextLook: UInt64 = 0
     private var removalsDue: UInt64 = 0
-    /// When this removed node ends; `.max` once it has said so.
+    /// When this removed node stops; `.max` once `departs` has returned true.
     private var departureDue: UInt64?
     private var nextMove: UInt64 = 0
     private var nextReport: UInt64 = 0
@@ -60,26 +58,26 @@ struct MembershipReconciler {
         return true
     }
 
-    /// A group is to have other members, or is led by this node now.
+    /// Schedules a check soon, because a group has a new target or is now led here.
     mutating func noteChange(now: UInt64) { nextLook = min(nextLook, now + Self.interval) }
 
-    /// The last look found every group where it should be.
+    /// Slows the checks down, because every group has reached its target.
     mutating func noteSettled(now: UInt64) { nextLook = now + Self.settledInterval }
 
     /// Whether a group may let removed members go.
     func mayRemove(from group: GroupID, now: UInt64) -> Bool { group != .controller || now >= removalsDue }
 
-    /// Whether this removed node ends now; said once.
+    /// Whether this removed node should stop now. Returns true only once.
     /// - Parameters:
-    ///   - isGone: no group counts it any more.
-    ///   - isNeeded: a partition that is led counts it.
+    ///   - isGone: no group lists the node any more.
+    ///   - isNeeded: a partition that has a leader still lists it.
     mutating func departs(now: UInt64, isGone: Bool, isNeeded: Bool) -> Bool {
         guard let due = departureDue, due != .max, isGone || now >= due && !isNeeded else { return false }
         departureDue = .max
         return true
     }
 
-    /// Whether this node has to say now that it is reached at another address than the members' record has.
+    /// Whether this node should now report that its address differs from the recorded one.
     func mustMove(_ own: Member, now: UInt64) -> Bool {
         guard now >= nextMove, let recorded = declared.member(own.id)?.member, recorded.address != own.address,
             recorded.incarnation == own.incarnation

@@ -1,34 +1,34 @@
-// Tells a member from a copy of it. A data folder counts its starts, and each start draws a random number. The peers
-// remember the newest start of each member, and a member says the numbers of its earlier ones: a folder that was
-// copied, or brought back from a backup, has another past than the one that they know, however often it is started. A
-// pure value; it must never refuse the folder itself, however often that was started or killed.
+// Tells a member from a copy of its data folder. A folder counts its starts, and each start draws a nonce. Peers
+// remember each member's newest start, and a member presents the nonces of its earlier starts. A copied or restored
+// folder has a different history, however often it is started. The check must never refuse the original folder, however
+// often that was started or killed.
 public import Raft
 
 /// One start of a data folder.
 public struct NodeRun: Hashable, Sendable {
     /// How often the folder was started, this time included; from 1.
     public var number: UInt64
-    /// Random: two copies of a folder that are started as often as each other differ in it.
+    /// A random number that distinguishes two copies of a folder with the same start count.
     public var nonce: UInt64
     /// The nonces of the starts before this one, newest first, as far as they are remembered.
     public var earlier: [UInt64]
 
-    /// No folder is started more often; peers refuse a larger number.
+    /// The largest start number that peers accept.
     public static let numberMax: UInt64 = 1 << 48
-    /// Earlier starts that a folder remembers.
+    /// The number of earlier starts that a folder remembers.
     public static let earlierMax = 64
 
+    /// Creates the record of one start.
     public init(number: UInt64, nonce: UInt64, earlier: [UInt64] = []) {
         self.number = number
         self.nonce = nonce
         self.earlier = earlier
     }
 
-    /// Without its past.
+    /// This start without the earlier nonces.
     fileprivate var alone: NodeRun { NodeRun(number: number, nonce: nonce) }
 
-    /// Whether the folder was where `other` is: false for a copy's start, nil when that is longer ago than it
-    /// remembers.
+    /// Returns whether `other` is this start or an earlier start of the same folder; nil if it is too old to tell.
     public func follows(_ other: NodeRun) -> Bool? {
         if number <= other.number { return number == other.number && nonce == other.nonce }
         let place = number - other.number - 1
@@ -36,21 +36,22 @@ public struct NodeRun: Hashable, Sendable {
     }
 }
 
-/// What a node remembers of the other members' starts.
+/// A node's record of the other members' starts.
 public struct KnownRuns: Hashable, Sendable {
-    /// The newest of each that was let in, without its past.
+    /// The newest admitted start of each member, without earlier nonces.
     public private(set) var newest: [NodeID: NodeRun]
-    /// Nonces of copies, newest last: what was started from them is a copy too.
+    /// The nonces of known copies, newest last. Any start that descends from one is a copy too.
     public private(set) var copies: [UInt64]
-    /// Copies that are remembered.
+    /// The number of copies that a node remembers.
     public static let copiesMax = 64
 
+    /// Creates a record from known starts and copies.
     public init(_ newest: [NodeID: NodeRun] = [:], copies: [UInt64] = []) {
         self.newest = newest.mapValues(\.alone)
         self.copies = copies
     }
 
-    /// Why the caller can't be the member whose name it bears, for the log and for the caller; nil when it can.
+    /// Returns a refusal, for the log and the caller, if `run` comes from a copy of the member's folder; otherwise nil.
     public func refusal(of run: NodeRun, from member: Member) -> String? {
         let isCopy = copies.contains { $0 == run.nonce || run.earlier.contains($0) }
         guard isCopy || newest[member.id].flatMap(run.follows) == false else { return nil }
@@ -60,7 +61,7 @@ public struct KnownRuns: Hashable, Sendable {
             + "it and add it anew with an empty one"
     }
 
-    /// Said to a start that is new while another one is still heard.
+    /// Returns the refusal for a new start of a member whose previous start is still connected.
     public static func doubleSentence(of member: Member) -> String {
         "another process is connected as \(member.name): two nodes run with copies of one data folder; stop the copy"
     }
@@ -70,7 +71,7 @@ public struct KnownRuns: Hashable, Sendable {
         newest.updateValue(run.alone, forKey: id) != run.alone
     }
 
-    /// Notes a start that ran beside the member for so long that it is no member that was started anew.
+    /// Records a start as a copy, because it ran alongside the member for too long to be a restart.
     public mutating func noteCopy(_ run: NodeRun) {
         guard !copies.contains(run.nonce) else { return }
         copies.append(run.nonce)

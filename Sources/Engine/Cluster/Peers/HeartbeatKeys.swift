@@ -1,17 +1,17 @@
-// Which heartbeats an encoded batch holds, so that a queue keeps the newest of each only: a peer that stood still must
-// not find hundreds of them, each of which it answers.
+// Identifies the heartbeats in an encoded batch, so that a send queue keeps only the newest of each. Otherwise a paused
+// peer would find and answer hundreds of them.
 
 import Base
 import Raft
 
-/// What makes one heartbeat stand for an earlier one: the same kind of message for the same group.
+/// The message kind and group of a heartbeat. A heartbeat supersedes earlier ones with the same key.
 public struct HeartbeatKey: Hashable, Sendable {
     private var kind: UInt8
     private var group: UInt64
 
     private static let beat = HeartbeatKey(kind: 0, group: 0)
 
-    /// The heartbeats of a batch that holds nothing else, answers to them included; nil for every other batch.
+    /// Returns the keys of a batch that holds only heartbeats and their responses; nil for any other batch.
     ///
     /// - Complexity: O(messages), ends at the first one that is something else.
     public static func all(in batch: [UInt8]) -> Set<HeartbeatKey>? {

@@ -16,7 +16,7 @@ final class Outbox {
         var bytesSent: UInt64 = 0
     }
 
-    /// Grows as peers come; those that went stay, empty.
+    /// Peers are never removed; a departed peer keeps empty buffers.
     private var peers: [Peer] = []
     private let environment: any HostEnvironment
 
@@ -70,7 +70,7 @@ final class Outbox {
         PeerCodec.encode(result, into: &peers[position].control)
     }
 
-    /// Shows these peers that this node is alive, where nothing else is on its way to do so.
+    /// Adds a node heartbeat for each peer that has no other control message queued.
     func addHeartbeats(to members: some Sequence<NodeID>) {
         for peer in members {
             let position = position(of: peer)
@@ -79,7 +79,7 @@ final class Outbox {
         }
     }
 
-    /// Asks a peer how long the way is, or answers it.
+    /// Adds an echo request or response.
     func add(_ echo: Echo, from own: NodeID, to peer: NodeID) {
         let position = position(of: peer)
         PeerCodec.encode(echo, from: own, to: peer, into: &peers[position].control)
@@ -90,7 +90,7 @@ final class Outbox {
         peers[position(of: peer)].bytesSent += UInt64(count)
     }
 
-    /// Sends one message of a snapshot transfer, past everything that gathers here.
+    /// Sends a snapshot message at once, bypassing the buffers.
     func sendSnapshot(_ message: [UInt8], to peer: NodeID) {
         noteSent(message.count, to: peer)
         environment.send(PeerBatch(message), lane: .snapshot, to: peer)

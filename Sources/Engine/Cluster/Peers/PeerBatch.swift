@@ -1,15 +1,17 @@
-// A batch of encoded messages on its way to a peer. Large frames are held by reference, as the log holds them, and
-// copied once, by the transport that puts them on the wire and beside the host's thread.
+// A batch of encoded messages for a peer. Large frames share their storage with the log. The transport copies them
+// once, off the host's thread.
 import Base
 import Raft
 import SegmentedLog
 
-/// Encoded messages for one peer on one lane, in pieces that follow each other on the wire.
+/// Encoded messages for one peer on one lane, in parts that follow each other on the wire.
 public struct PeerBatch: Sendable {
+    /// The parts, in wire order.
     public let pieces: [[UInt8]]
-    /// Bytes of all pieces.
+    /// The total size of the parts in bytes.
     public let byteCount: Int
 
+    /// Creates a batch with a single part.
     public init(_ bytes: [UInt8]) {
         self.init(pieces: [bytes])
     }
@@ -19,7 +21,7 @@ public struct PeerBatch: Sendable {
         byteCount = pieces.reduce(0) { $0 + $1.count }
     }
 
-    /// All pieces in one. Copies when there are several.
+    /// The batch as one array. Copies if there are several parts.
     public var joined: [UInt8] {
         if pieces.count == 1 { return pieces[0] }
         var bytes: [UInt8] = []
@@ -29,14 +31,14 @@ public struct PeerBatch: Sendable {
     }
 }
 
-/// Gathers messages into a batch.
+/// Collects messages into a batch.
 struct PeerBatchWriter {
-    /// Smaller frames are copied: a piece of their own would cost more.
+    /// Smaller frames are copied, because a separate part would cost more.
     static let referencedBytesMin = 4096
 
     private var pieces: [[UInt8]] = []
     private var pieceBytes = 0
-    /// What comes behind the pieces.
+    /// The bytes that follow `pieces`.
     var end = ByteWriter()
 
     var byteCount: Int { pieceBytes + end.bytes.count }
@@ -55,7 +57,7 @@ struct PeerBatchWriter {
         end = ByteWriter()
     }
 
-    /// Hands out what was gathered.
+    /// Returns the batch and resets the writer.
     mutating func take() -> PeerBatch {
         if !end.bytes.isEmpty { pieces.append(end.bytes) }
         defer { self = PeerBatchWriter() }

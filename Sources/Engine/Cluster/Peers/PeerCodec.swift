@@ -1,7 +1,6 @@
-// The encoding of what nodes say to each other, the same on every transport (Docs/Formats/peer-messages.md). Entries
-// travel as the very frames that both logs store. Decoding checks every length, every checksum and every number: what
-// is beyond PeerCodecLimits no honest node sends, and the code behind may count on it. What does not decode is refused
-// as a whole, never half used.
+// Encodes peer messages, the same way on every transport (Docs/Formats/peer-messages.md). Entries travel as the frames
+// that the logs store. Decoding checks every length, checksum and number, so later code can rely on PeerCodecLimits. A
+// malformed batch is refused as a whole.
 import Base
 import Raft
 import SegmentedLog
@@ -20,9 +19,9 @@ enum PeerMessage {
     case leads([LedGroup])
 }
 
-/// A question to a node, or its answer. It measures the way there and back, and tells what one node knows of itself.
+/// A request or response that measures the round-trip time and reports the sender's disk state.
 struct Echo: Hashable {
-    /// Of the asker's clock.
+    /// The time of the request, on the requester's clock.
     var time: UInt64
     var isAnswer: Bool
     /// The sender's disk is nearly full.
@@ -39,15 +38,15 @@ struct LedGroup: Hashable {
 
 /// A proposal that reached a follower, on its way to the leader. Never sent twice: a lost answer is "unknown".
 struct ForwardedProposal {
-    /// Unique per sending host and start of it.
+    /// Unique for each start of the sending host.
     var request: UInt64
     var group: GroupID
-    /// As the sender counts its commands; the leader counts for itself.
+    /// The sender's count of commands. The leader counts again.
     var operations: UInt32
     var payload: [UInt8]
 }
 
-/// The wish that the receiver hands its leadership of a group to `target`.
+/// Asks the receiver to transfer its leadership of a group to `target`.
 struct TransferRequest {
     var group: GroupID
     var target: NodeID
@@ -141,7 +140,7 @@ enum PeerCodec {
         writer.fillLength(from: start)
     }
 
-    /// A heartbeat, or its answer, of a group that no node has: versions that know no echo drop it.
+    /// Encodes an echo as a heartbeat (or response) of a nonexistent group, so that older versions drop it.
     static func encode(_ echo: Echo, from: NodeID, to: NodeID, into writer: inout ByteWriter) {
         var message = Message(echo.isAnswer ? .heartbeatResponse : .heartbeat, from: from, to: to, term: 0)
         message.context = echo.time
@@ -274,8 +273,8 @@ enum PeerCodec {
 }
 
 extension PeerCodec {
-    /// Whether a leader of `term` can have these entries behind one of `previous`: terms never fall and none is newer
-    /// than the leader's, and changes of the members can be read by this version.
+    /// Whether a leader of `term` could send these entries after an entry of term `previous`. Terms must not fall or
+    /// exceed the leader's, and membership changes must decode.
     private static func isPlausible(_ frames: FrameBatch, after previous: Term, in term: Term) -> Bool {
         guard let first = frames.headers.first, let last = frames.headers.last, first.term >= previous,
             last.term <= term
@@ -287,13 +286,13 @@ extension PeerCodec {
     }
 }
 
-/// What is believed of a peer. Honest nodes stay far below.
+/// Limits on values from peers. Honest nodes stay far below them.
 enum PeerCodecLimits {
-    /// Indexes, terms and offsets: none is reached by counting, and the sum of any two fits into 64 bits.
+    /// The largest index, term or offset. Counting never reaches it, and the sum of any two fits into 64 bits.
     static let positionMax: UInt64 = 1 << 62
     /// Messages in one batch. A turn sends a few for each group and peer.
     static let messagesMax = 1 << 18
-    /// Payload of one forwarded proposal: the largest value of the store, and what it may be wrapped in.
+    /// The largest forwarded payload: the store's largest value plus its envelope.
     static let proposalBytesMax = 32 * 1024 * 1024
 }
 
@@ -327,7 +326,7 @@ extension RequestError {
     /// The newest kind of ``Invalid`` that any module of this version names.
     private static let invalidMax: UInt8 = 48
 
-    /// A code of a newer version says nothing certain.
+    /// Decodes an error. A code from a newer version becomes `unknown`.
     fileprivate init(code: UInt8, text: String) {
         switch code {
         case 1: self = .notLeader(leader: nil)

@@ -1,12 +1,11 @@
-// The order of what this node forwards. A connection's writes to one key are sent one behind the other without waiting,
-// and a change of the leader must not turn them round: the old leader may send the first one back when the second one
-// has already gone to the new leader. So writes go to another leader only when everything that went to the one before
-// is answered, and a write that came back goes first.
+// Keeps forwarded writes in order across a leader change. A connection pipelines its writes to one key, and the old
+// leader could return the first after the second has gone to the new leader. So writes go to a new leader only after
+// all writes to the previous one are answered, and returned writes go first.
 import Raft
 
-/// What one group's proposals have met on their way to a leader; exists while some of them are not answered.
+/// Tracks one group's forwarded proposals while any of them is unanswered.
 struct ForwardOrder {
-    /// Where the proposals went that are not answered.
+    /// The node that received the unanswered proposals.
     let leader: NodeID
     private var sent: UInt64 = 0
     private var unanswered = 0
@@ -28,20 +27,20 @@ struct ForwardOrder {
         return sent
     }
 
-    /// The proposal at a position came to an end here.
+    /// Records a proposal's final answer. `isDone` means that it succeeded.
     mutating func end(_ position: UInt64, isDone: Bool) {
         unanswered -= 1
         if isDone { newestDone = max(newestDone, position) }
     }
 
-    /// The proposal at a position was not taken, and waits here for the answers of the others.
+    /// Keeps a proposal that the receiver returned, until the others are answered.
     mutating func takeBack(_ position: UInt64, _ proposal: Proposal) {
         unanswered -= 1
         returned.append((position, proposal))
     }
 
-    /// What came back, in the order in which it was sent: what may be sent again, and what may not, because a later
-    /// proposal was carried out meanwhile.
+    /// The returned proposals in their original order. Those in `tooLate` must not be resent, because a later proposal
+    /// has succeeded.
     consuming func drain() -> (again: [Proposal], tooLate: [Proposal]) {
         let ordered = returned.sorted { $0.position < $1.position }
         return (

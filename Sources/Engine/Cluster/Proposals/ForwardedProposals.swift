@@ -9,7 +9,7 @@ struct SentProposal {
     let leader: NodeID
     let group: GroupID
     let proposal: Proposal
-    /// Among the group's proposals that went to this leader.
+    /// The position among the group's proposals sent to this leader.
     fileprivate var position: UInt64
     /// Since when another node has led, as far as this one knows.
     fileprivate var replacedAt: UInt64?
@@ -17,7 +17,7 @@ struct SentProposal {
 
 struct ForwardedProposals {
     private var sent: [SentProposal] = []
-    /// Of groups with proposals that are not answered.
+    /// The ordering state of each group with unanswered proposals.
     private var orders: [GroupID: ForwardOrder] = [:]
     private var lastRequest: UInt64
 
@@ -48,9 +48,9 @@ struct ForwardedProposals {
         return sent.filter(isLost)
     }
 
-    /// Takes out what went to leaders that were replaced longer than `grace` nanoseconds ago. They give no answer any
-    /// more, though the connection may be open: a paused or cut-off node keeps it so. A leader that gave up its office
-    /// and lives still answers: it has a moment to do so.
+    /// Removes and returns the proposals whose leader was replaced at least `grace` nanoseconds ago. A paused or
+    /// partitioned leader keeps its connection open but does not answer. The grace period lets a live former leader
+    /// answer.
     mutating func drainReplaced(
         now: UInt64, grace: (NodeID) -> UInt64, leaderOf: (GroupID) -> NodeID?
     ) -> [SentProposal] {
@@ -64,14 +64,14 @@ struct ForwardedProposals {
 
     // MARK: order
 
-    /// Whether a group's proposals must wait for answers of a leader that earlier ones went to.
+    /// Whether a group's proposals must wait until earlier forwarded ones are answered.
     func mustKeepOrder(_ group: GroupID, leader: NodeID?) -> Bool {
         guard let order = orders[group] else { return false }
         if order.hasReturned { return true }
         return leader != nil && leader != order.leader
     }
 
-    /// A proposal came to an end here. Returns what that releases, once everything that went to one leader is answered.
+    /// Records a proposal's final answer. After the group's last answer, yields the proposals that the leader returned.
     mutating func end(
         _ forwarded: SentProposal, isDone: Bool
     ) -> (again: [Proposal], tooLate: [Proposal])? {
@@ -79,7 +79,7 @@ struct ForwardedProposals {
         return release(forwarded.group)
     }
 
-    /// A proposal was not taken by the node that it went to; it waits for the answers of the others.
+    /// Keeps a proposal that the receiver returned, until the others are answered.
     mutating func takeBack(_ forwarded: SentProposal) -> (again: [Proposal], tooLate: [Proposal])? {
         orders[forwarded.group]?.takeBack(forwarded.position, forwarded.proposal)
         return release(forwarded.group)
@@ -91,7 +91,7 @@ struct ForwardedProposals {
         return order.drain()
     }
 
-    /// Takes out what came back and waits; the host stops.
+    /// Removes all returned proposals at shutdown.
     mutating func drainReturned() -> [Proposal] {
         defer { orders = [:] }
         return orders.values.flatMap { order in

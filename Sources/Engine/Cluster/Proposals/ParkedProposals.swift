@@ -1,29 +1,29 @@
-// What waits at this node before it can go on its way: for a group, for a leader, for a connection to it, or for the
-// cluster's feature level. Within a group what waits here is newer than what the group holds and what was forwarded,
-// and keeps its order: a later write of a connection must never go before an earlier one that is acknowledged after it.
+// Proposals that wait for a group, a leader, a connection or a feature level. Parked proposals are newer than their
+// group's queued and forwarded ones, and keep their order: a connection's write must never overtake an earlier one that
+// is then acknowledged.
 
-/// The proposals that wait, in order within their group. Bounded by whoever adds to it.
+/// The parked proposals, in order within each group. The caller enforces the size limit.
 struct ParkedProposals {
     private var waiting: [GroupID: [Proposal]] = [:]
     private(set) var count = 0
     private(set) var bytes = 0
 
     var isEmpty: Bool { count == 0 }
-    /// Groups for which something waits, by number.
+    /// The groups with parked proposals, sorted.
     var groups: [GroupID] { waiting.keys.sorted() }
 
     func holds(_ id: GroupID) -> Bool { count > 0 && waiting[id] != nil }
 
     func proposals(of id: GroupID) -> [Proposal] { waiting[id] ?? [] }
 
-    /// Adds what is newer than all that waits for the group.
+    /// Adds a proposal that is newer than the group's parked ones.
     mutating func append(_ proposal: Proposal, for id: GroupID) {
         waiting[id, default: []].append(proposal)
         count += 1
         bytes += proposal.payload.count
     }
 
-    /// Adds what is older than all that waits for the group.
+    /// Adds proposals that are older than the group's parked ones.
     mutating func putInFront(_ proposals: [Proposal], for id: GroupID) {
         guard !proposals.isEmpty else { return }
         waiting[id, default: []].insert(contentsOf: proposals, at: 0)
@@ -31,7 +31,7 @@ struct ParkedProposals {
         bytes += proposals.reduce(0) { $0 + $1.payload.count }
     }
 
-    /// Takes out what waits for a group.
+    /// Removes and returns a group's parked proposals.
     mutating func take(of id: GroupID) -> [Proposal] {
         guard let taken = waiting.removeValue(forKey: id) else { return [] }
         count -= taken.count

@@ -4,48 +4,53 @@ import Raft
 public import SegmentedLog
 import Synchronization
 
-/// A command that wants to be replicated.
+/// A command to replicate, with the callback that receives its answer.
 public struct Proposal: Sendable {
+    /// The point at which a proposal is answered.
     public enum Wait: Hashable, Sendable {
-        /// Until the entry is applied here, having been durable on a majority.
+        /// Answer when the entry is durable on a majority and applied.
         case applied
-        /// Until the entry is in the leader's own log.
+        /// Answer when the entry is in the leader's own log.
         case appended
     }
+    /// The encoded command.
     public private(set) var payload: [UInt8]
-    /// Commands in the payload; the answers of commands that were joined with others differ by it.
+    /// The number of commands in the payload. In a joined entry, it offsets the answers of later proposals.
     public var operations: UInt32
+    /// When the proposer gets its answer.
     public var wait: Wait
     /// Whether a follower may hand it to the leader.
     public var mayForward: Bool
-    /// Made by this node's own code out of checked values: the state machine needn't look at it again.
+    /// Whether this node built the payload from validated values, so that the state machine need not validate it.
     public var isChecked = false
-    /// The kind of frame that it travels in; nil: that of the state machine's commands. One of another kind is an entry
-    /// of its own that takes no record offsets, and the state machine isn't asked about it; see
-    /// ``StateMachine/observe(_:)``. Never forwarded: a peer would take it for a command.
+    /// The frame kind of the entry; nil means the state machine's own kind.
+    ///
+    /// A proposal of another kind gets its own entry, takes no record offsets and skips admission; see
+    /// ``StateMachine/observe(_:)``. It is never forwarded, because a peer would mistake it for a command.
     public var frameKind: FrameKind? {
         didSet { if frameKind != nil { mayForward = false } }
     }
-    /// Does not have to stay behind earlier proposals that wait at this node: a peer forwarded it and keeps the order,
-    /// or it is the node's own.
+    /// Whether the proposal may overtake parked ones. Set for the node's own proposals and for forwarded ones, which
+    /// the sending peer keeps in order.
     var isUnordered = false
-    /// What all members must be able to read before it may be proposed; see ``FeatureLevel``.
+    /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     public var requiredLevel: UInt32
-    /// Waits until all members can read it. False: refused as ``RequestError/Invalid/unsupported`` as soon as one is
-    /// known that can't.
+    /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``
+    /// as soon as an older member is known.
     public var waitsForLevel = true
-    /// What to propose in its place while a member is known that can't read it; nil: it waits.
+    /// A payload to propose instead while some member can't read the normal one.
     public var olderForm: [UInt8]?
     private let completion: @Sendable (Result<UInt64, RequestError>) -> Void
-    /// Where its bytes count until it is answered; nil: nowhere.
+    /// The counters charged with the proposal's bytes until it is answered.
     private var counters: HostCounters?
-    /// Nanoseconds for which one that a follower may not hand over waits for a leader to be known; then it is refused.
+    /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
     public var leaderPatience: UInt64
     /// Nanoseconds on the host's clock after which the answer is "unknown"; set when the host accepts it.
     private(set) var deadline: UInt64 = 0
     /// Until when it may wait for a leader; set when the host accepts it.
     private(set) var leaderDeadline: UInt64 = 0
 
+    /// Creates a proposal. `completion` is called exactly once, with the command's result or an error.
     public init(
         payload: [UInt8], operations: UInt32 = 1, wait: Wait = .applied, mayForward: Bool = true,
         leaderPatience: UInt64 = 0, requiredLevel: UInt32 = 0,
@@ -60,14 +65,14 @@ public struct Proposal: Sendable {
         self.completion = completion
     }
 
-    /// Bytes that a command counts beside its payload: whoever waits for it takes memory too.
+    /// Bytes charged in addition to the payload, for the memory of the waiting request.
     static let overheadBytes = 256
 
-    /// Bytes of the payload as they were counted; nil: as it is.
+    /// The payload size that was charged; nil means the current size.
     private var countedPayload: Int?
     private var countedBytes: UInt64 { UInt64((countedPayload ?? payload.count) + Self.overheadBytes) }
 
-    /// Counts its bytes among those that this node owes an answer for; nil when there are too many already.
+    /// Charges the proposal to the node's budget for unanswered proposals; nil if the budget is exhausted.
     func admitted(by counters: HostCounters) -> Proposal? {
         let bytes = counters.clientBytes.add(countedBytes, ordering: .relaxed).newValue
         guard bytes <= HostInbox.clientBytesMax else {
@@ -92,7 +97,7 @@ public struct Proposal: Sendable {
         proposal.payload = olderForm
         proposal.olderForm = nil
         proposal.requiredLevel = 0
-        // What was counted stays counted, whatever the length of this form is.
+        // The answer must release the size that was charged, not the size of the older form.
         proposal.countedPayload = payload.count
         return proposal
     }
@@ -112,8 +117,8 @@ extension [Proposal] {
     }
 }
 
-/// The entries that this node has proposed and whose proposers wait for them to be applied, in the order of the log.
-/// Answers are given by whoever drained the entries, never from inside: a proposer may ask for the next thing at once.
+/// Proposed entries whose proposers wait for them to be applied, in log order. The caller answers after draining,
+/// because a proposer's callback may submit its next request at once.
 struct PendingWrites {
     /// One entry, with the place of each proposal's first answer in it.
     struct Entry {
@@ -128,8 +133,8 @@ struct PendingWrites {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// Adds an entry. Proposals of an earlier leadership of this node may stand at the same index and behind it: they
-    /// were overwritten here, and what comes of them shows when those entries are applied.
+    /// Adds an entry. Overwritten proposals from an earlier term may still wait at this index or later. Their outcome
+    /// is known once their indexes are applied.
     mutating func append(_ entry: Entry) {
         let isBehind = entries.last.map { $0.index < entry.index } ?? true
         entries.append(entry)
@@ -159,8 +164,9 @@ struct PendingWrites {
 }
 
 extension PendingWrites.Entry {
-    /// Answers the proposers, once the entry at their index is applied, or one behind it. It may be another leader's.
-    /// - Returns: the commands that were told to be committed.
+    /// Answers the proposers once their index or a later one is applied. The applied entry may come from another
+    /// leader.
+    /// - Returns: the number of commands acknowledged as committed.
     func answer(_ applied: AppliedEntry) -> UInt64 {
         guard index == applied.index else {
             fail(.unknown("the entry was passed over in a replay of the log"))

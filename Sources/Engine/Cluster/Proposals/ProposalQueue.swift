@@ -3,13 +3,11 @@
 // state machine can't judge the first of them yet (postpone). Only proposals wait; ticks, messages and reads never do.
 
 struct ProposalQueue {
-    /// The longest that one turn's debt to the store delays proposals, in nanoseconds; far below the time at which
-    /// clients give up.
+    /// The longest throttle delay, in nanoseconds; far below clients' timeouts.
     static let throttleMax: UInt64 = 1_000_000_000
-    /// The longest that proposals wait for those before them, in nanoseconds: no slow disk or distant member delays
-    /// them for longer.
+    /// The longest linger time, in nanoseconds, even with a slow disk or a distant member.
     static let lingerMax: UInt64 = 500_000
-    /// Commands on their way from which on others wait for them.
+    /// New proposals linger while at least this many commands wait for a quorum.
     static let lingerCommands = 16
 
     /// How long proposals are postponed before the state machine is asked again, in nanoseconds.
@@ -54,7 +52,7 @@ struct ProposalQueue {
     /// The state machine is asked about the first proposal again in a moment.
     mutating func postpone(now: UInt64) { postponedUntil = now + Self.postponement }
 
-    /// Delays proposals by what the store asked for. Returns how much that adds, in nanoseconds.
+    /// Extends the throttle by the store's delay. Returns the nanoseconds actually added.
     mutating func throttle(by nanoseconds: UInt64, now: UInt64) -> UInt64 {
         let start = max(throttledUntil, now)
         throttledUntil = min(start + nanoseconds, now + Self.throttleMax)
@@ -63,9 +61,8 @@ struct ProposalQueue {
 
     func isThrottled(now: UInt64) -> Bool { throttledUntil > now }
 
-    /// Whether proposals should wait for those before them.
-    /// - Parameter isBusy: a log write is under way, or many commands wait for their quorum: what is proposed now gains
-    ///   by going together.
+    /// Whether proposals should linger to share a log write.
+    /// - Parameter isBusy: a log write is in progress, or many commands wait for a quorum.
     mutating func lingers(now: UInt64, isBusy: Bool) -> Bool {
         if isBusy, lingersUntil == 0 { lingersUntil = now + Self.lingerMax }
         if isBusy, now < lingersUntil { return true }

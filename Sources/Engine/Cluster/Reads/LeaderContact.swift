@@ -1,23 +1,22 @@
-// How fresh a follower's state is: the last time at which it knew everything that its leader had committed. Reads with
-// bounded staleness are answered by it (as Consul's last contact). Heartbeats tell only what the leader knows this node
-// to have; appends tell what is committed. So a node that is far behind, or new, hears its leader all the time and yet
-// knows nothing.
+// Tracks the last time at which a follower had everything that its leader had committed. Bounded-staleness reads use it
+// (like Consul's last contact). Only appends carry the full commit index; heartbeats cap it at the follower's match
+// index. So heartbeats alone don't prove that a new or lagging node is fresh.
 import Raft
 
 struct LeaderContact {
-    /// When the leader last sent anything after which this node was as far as the leader, on the host's clock; 0:
-    /// never.
+    /// The arrival time of the newest leader message that this node has caught up with, on the host's clock; 0 for
+    /// none.
     private(set) var last: UInt64 = 0
-    /// What the leader had committed when it was last heard, until this node has applied it.
+    /// A commit index of the leader and its arrival time, kept until this node has applied it.
     private var pending: (commit: LogIndex, at: UInt64)?
     /// The leader has committed more than this node's log holds, as far as known.
     private var isBehind = true
 
-    /// A message of the leader was taken in.
+    /// Records a message from the leader.
     /// - Parameters:
-    ///   - commit: what this node knows to be committed after it.
-    ///   - lastIndex: the end of this node's log. All of it may be committed: while an acknowledgement is under way,
-    ///     the leader tells no more than what it knows this node to have.
+    ///   - commit: this node's commit index after the message.
+    ///   - lastIndex: the end of this node's log. The whole log may be committed, because a heartbeat's commit index
+    ///     lags while an acknowledgement is in transit.
     ///   - isAsleep: the group sleeps, so all members are equal.
     mutating func note(
         _ message: Message, commit: LogIndex, lastIndex: LogIndex, isAsleep: Bool, applied: LogIndex, now: UInt64
@@ -36,7 +35,7 @@ struct LeaderContact {
     /// Entries of the leader were refused: they are going to be committed without this node.
     mutating func noteRefusal() { isBehind = true }
 
-    /// What was committed when the leader was heard may be applied now: then this node is as fresh as that.
+    /// Advances the last contact once the pending commit index is applied.
     mutating func update(applied: LogIndex) {
         guard let known = pending, applied >= known.commit else { return }
         last = max(last, known.at)

@@ -11,11 +11,11 @@ struct ReadQueue {
     private var confirmed: [(index: LogIndex, requests: [ReadRequest])] = []
     private var lastContext: UInt64
 
-    /// - Parameter contextSeed: contexts count up from here; differs between starts of a node, so that no answer to an
-    ///   earlier one is taken for an answer to this one.
+    /// - Parameter contextSeed: contexts count up from here. It differs between starts of a node, so that an answer
+    ///   from before a restart matches no new read.
     init(contextSeed: UInt64) { lastContext = contextSeed }
 
-    /// Reads came in that nobody has asked a confirmation for.
+    /// Whether new reads still need a confirmation request.
     var hasWaiting: Bool { !waiting.isEmpty }
     var isEmpty: Bool { waiting.isEmpty && retrying.isEmpty && confirming.isEmpty && confirmed.isEmpty }
     /// Reads that wait for a confirmation.
@@ -23,8 +23,7 @@ struct ReadQueue {
 
     mutating func append(_ request: ReadRequest) { waiting.append(request) }
 
-    /// The reads that came in since the last turn, apart from each other: those that a lease may answer, and the
-    /// others.
+    /// Removes the new reads and splits them into those that the lease can answer and those that need a quorum.
     mutating func drain(holdsLease: Bool) -> (byLease: [ReadRequest], byQuorum: [ReadRequest]) {
         guard !waiting.isEmpty else { return ([], []) }
         defer { waiting = [] }
@@ -44,8 +43,8 @@ struct ReadQueue {
         confirmed.append((read.index, confirming.remove(at: position).requests))
     }
 
-    /// The confirmation failed: these reads ask again in a later turn, under a new context.
-    /// - Returns: those that don't.
+    /// Handles a failed confirmation. The reads retry in a later turn, under a new context.
+    /// - Returns: the reads that must not retry.
     mutating func drop(context: UInt64) -> [ReadRequest] {
         guard let position = confirming.firstIndex(where: { $0.context == context }) else { return [] }
         let requests = confirming.remove(at: position).requests
@@ -67,7 +66,7 @@ struct ReadQueue {
         return confirmed.filter { $0.index <= applied }.flatMap(\.requests)
     }
 
-    /// Takes out the reads whose time is over, all of them at the time `.max`.
+    /// Removes and returns the expired reads. Pass `.max` to get all.
     mutating func drainExpired(now: UInt64) -> [ReadRequest] {
         var expired: [ReadRequest] = []
         func drain(_ requests: inout [ReadRequest]) {

@@ -1,25 +1,28 @@
-// A client's read on its way to being allowed: what it has to wait for, and who is told.
+// A client's read, waiting until the local state is fresh enough.
 
-/// A request to read state that covers everything acknowledged before now.
+/// A request to be notified when a group's local state is fresh enough to read.
 public struct ReadRequest: Sendable {
-    /// What has to be known before the read may be served.
+    /// The condition under which a read may be served.
     public enum Mode: Hashable, Sendable {
         /// A majority confirmed the leader after the read arrived (ReadIndex).
         case confirmed
         /// The leader's lease holds; where it does not, as ``confirmed``. Needs `RaftCore.Settings.leaseReads`.
         case lease
-        /// The leader was heard at most so many nanoseconds ago. A leader asks for confirmation.
+        /// Bounded staleness: the last contact with the leader is at most `within` nanoseconds old. A leader uses
+        /// ReadIndex instead.
         case heard(within: UInt64)
     }
+    /// The freshness that this read requires.
     public var mode: Mode
-    /// Success: the state machine on this node is fresh enough, read it now (elsewhere, if reading may block).
+    /// Called with success when the local state is fresh enough. If reading may block, read on another thread.
     public var completion: @Sendable (Result<Void, RequestError>) -> Void
     /// Nanoseconds after which the read is given up; never more than the host's own limit.
     public var patience: UInt64
-    /// When its confirmation is lost, another leader's is as good. False: it fails then.
+    /// Whether the read retries, possibly with another leader, when its confirmation is lost. Otherwise it fails.
     var asksAgain = true
     private(set) var deadline: UInt64 = 0
 
+    /// Creates a read request, which is linearizable by default. `patience` is in nanoseconds.
     public init(
         _ mode: Mode = .confirmed, patience: UInt64 = .max,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void

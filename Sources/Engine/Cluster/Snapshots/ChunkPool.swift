@@ -1,18 +1,18 @@
-// Memory of chunks on their way from a socket to a disk, used again: fresh memory for each would cost more than the
-// copy that it saves. It comes in huge pages, so that a device is handed one run of memory and not one for every 4 KiB.
-// It must never hand out what somebody still holds.
+// Reusable buffers for chunks between the socket and the disk. Fresh memory for each chunk would cost more than the
+// copy it saves. Huge pages give the device one contiguous range instead of one per 4 KiB. The pool must never hand out
+// a slot that is still in use.
 import Memory
 import Synchronization
 
-/// Slots for chunks. Any thread.
+/// A thread-safe pool of buffers for snapshot chunks.
 public final class ChunkPool: Sendable {
-    /// Bytes of a slot. What a member sends is as large or smaller (``SnapshotSettings/chunkBytes``), unless it was set
-    /// up otherwise: a larger chunk gets memory of its own.
+    /// The size of a slot. Chunks of the default ``SnapshotSettings/chunkBytes`` fit; a larger chunk gets its own
+    /// allocation.
     static let slotBytes = PageSource.hugePageBytes / 4
     /// Slots that are kept while nothing is received.
     static let keptMax = 8
 
-    /// Memory for one chunk; it goes when nobody holds it and no other of its slab.
+    /// The memory of one chunk. A slab is freed when none of its slots is referenced.
     struct Slot: Sendable {
         fileprivate let slab: Slab
         fileprivate let start: Int
@@ -25,11 +25,11 @@ public final class ChunkPool: Sendable {
     }
 
     fileprivate final class Slab: @unchecked Sendable {
-        // Unchecked: whoever holds a slot has its part of the memory to itself.
+        // Unchecked: the holder of a slot has exclusive access to its range.
         let base: UnsafeMutableRawPointer
         private let byteCount: Int
         private static let source: PageSource = {
-            // Not the allocator that was chosen for the engine: this needs the pages, and is counted as what it is.
+            // Bypass the engine's configured allocator: the pool needs whole pages, accounted as snapshot memory.
             do {
                 return try PageSource(.arena).serving(.snapshot)
             } catch {
@@ -51,6 +51,7 @@ public final class ChunkPool: Sendable {
 
     private let free = Mutex<[(slab: Slab, start: Int)]>([])
 
+    /// Creates an empty pool.
     public init() {}
 
     func take(_ count: Int) -> Slot {

@@ -1,5 +1,5 @@
-// What one thread needs to write chunks of received files: memory as direct I/O wants it, and a lock that tells whether
-// it is at work.
+// The resources for writing received chunks on one thread: a buffer aligned for direct I/O, and a lock held during a
+// write.
 import CEngine
 import FileIO
 import Synchronization
@@ -11,11 +11,11 @@ struct StagingBuffer: ~Copyable {
 
     init(_ pool: ChunkPool) { self.pool = pool }
 
-    /// Bytes that are copied and then still near the processor when their checksum is taken.
+    /// Bytes copied and checksummed per step, few enough to stay in the CPU cache.
     private static let blockBytes = 64 << 10
 
-    /// A chunk in memory that is aligned for direct I/O, without and with zeros up to the end of the last block, and
-    /// its CRC-32C. Valid until the next time, and as long as the chunk.
+    /// Returns a chunk's CRC-32C and its bytes in aligned memory. `blocks` adds zero padding to a block boundary. The
+    /// pointers are valid until the next call, while the chunk lives.
     mutating func ready(
         _ bytes: ChunkBytes
     ) -> (checksum: UInt32, bytes: UnsafeRawBufferPointer, blocks: UnsafeRawBufferPointer) {

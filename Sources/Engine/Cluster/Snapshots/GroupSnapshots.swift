@@ -1,5 +1,4 @@
-// Everything around snapshots of one group whose machine has files of its own: the transfer to members that lag, the
-// transfer from a leader, and the cut of its log.
+// The snapshot sender, snapshot receiver and log trimmer of a group that has a snapshot store.
 import Raft
 
 struct GroupSnapshots {
@@ -9,7 +8,7 @@ struct GroupSnapshots {
     var trimmer: LogTrimmer
     /// A received snapshot was checked, and waits until no worker has the state machine.
     var postponed: SnapshotOutcome?
-    /// While the group sleeps and this is its newest applied entry, no tick finds anything to do; nil: one may.
+    /// The applied index at which there was nothing to trim. Ticks skip a sleeping group that is still at this index.
     var idleAt: LogIndex?
 
     /// - Parameter seed: differs between starts of a node.
@@ -20,8 +19,7 @@ struct GroupSnapshots {
         trimmer = LogTrimmer(source: source)
     }
 
-    /// When a tick finds something to do, on the host's clock: the next one while a transfer is under way, or else when
-    /// the log is looked at.
+    /// When the next tick is needed, on the host's clock: at once unless idle, otherwise at the trimmer's next check.
     var nextTick: UInt64 { isIdle ? trimmer.nextLook : 0 }
 
     /// No transfer is under way, and no files wait to be removed.

@@ -1,7 +1,7 @@
-// The member's file side of a transfer: gathering received chunks in a folder until every file has its length and its
-// checksum and is durable. Chunks go past the page cache: gigabytes of dirty pages would let every small sync of this
-// disk wait for them. It must never take a file of another checkpoint for one of this, nor touch the folder once it is
-// closed. Blocks; runs on threads for background work, ``write(_:)`` on several at once.
+// Writes received chunks into a folder until every file is complete, verified and durable. Chunks bypass the page
+// cache, because gigabytes of dirty pages would delay every small sync on the disk. It must never mix files of
+// different checkpoints, or touch the folder after `close()`. Calls block and run on background threads; `write(_:)`
+// may run on several at once.
 import Base
 import CEngine
 import FileIO
@@ -12,14 +12,14 @@ final class IncomingFiles: Sendable {
     private struct Open: Sendable {
         var caching: FileCaching
         var file: any File
-        /// Through the page cache.
+        /// Bytes written through the page cache since the last sync.
         var unsynced: UInt64 = 0
     }
     private struct Entry: Sendable {
         /// Bytes from the beginning that are written without a gap, and their checksum.
         var written: UInt64
         var checksum: UInt32
-        /// Chunks behind a gap, by their place.
+        /// Chunks written after a gap, by offset.
         var ahead: [UInt64: (count: UInt64, checksum: UInt32)] = [:]
         var open: Open?
 
@@ -34,7 +34,7 @@ final class IncomingFiles: Sendable {
     }
     private struct State: Sendable {
         var entries: [Entry]
-        /// Where the file system has direct I/O.
+        /// False once the file system has refused direct I/O.
         var isDirectPossible = true
         var isClosed = false
     }
@@ -45,11 +45,11 @@ final class IncomingFiles: Sendable {
     private let settings: SnapshotSettings
     /// Bytes that the disk has for files that are still to come.
     private let room: UInt64
-    /// Files of this size are received on a full disk too: they are those of a log whose records were removed, and make
-    /// room.
+    /// Up to this many bytes are accepted even on a full disk. Such a snapshot belongs to a log whose records were
+    /// removed, so installing it frees space.
     private static let smallBytes: UInt64 = 1 << 20
     private let state: Mutex<State>
-    /// Each is held while a chunk is being written; whoever holds all knows that nothing is.
+    /// A writer is locked while it writes a chunk. `close()` locks each one to wait for running writes.
     private let writers: [ChunkWriter]
 
     init(
@@ -68,8 +68,8 @@ final class IncomingFiles: Sendable {
 
     // MARK: before and after
 
-    /// Makes the folder ready, keeping what an earlier try has of the same checkpoint. Returns how much of each file is
-    /// there. Fails when the disk has no room for the rest; what is there stays for the next try.
+    /// Prepares the folder and keeps data from an earlier attempt at the same checkpoint. Returns the bytes present of
+    /// each file. Fails, keeping that data, if the disk has no room for the rest.
     func prepare() throws(SnapshotFailure) -> [UInt64] {
         let sizes = try guarded { () throws(FileIOError) in
             try removeOthers()
@@ -99,16 +99,15 @@ final class IncomingFiles: Sendable {
         return sizes
     }
 
-    /// How much of a file of which `size` bytes are there can be taken for written without a gap: of those that were
-    /// under way at once any may be missing or torn. Ends where direct I/O can go on. Only the checksum of the whole is
-    /// proof.
+    /// The prefix of a partial file that can be assumed complete, aligned for direct I/O. The last chunks were written
+    /// concurrently, so any of them may be missing or torn. Only the whole file's checksum is proof.
     private func trusted(_ size: UInt64) -> UInt64 {
         let doubtful = UInt64(SnapshotTask.independentMax * settings.chunkBytes)
         let trusted = size - min(size, doubtful)
         return trusted - trusted % UInt64(FileCaching.alignmentBytes)
     }
 
-    /// Where the zeros begin that a reserved file ends with.
+    /// The offset at which the trailing zeros of a preallocated file begin.
     private func writtenEnd(of file: any File, _ size: UInt64) throws(FileIOError) -> UInt64 {
         var end = size
         while end > 0 {
@@ -120,7 +119,7 @@ final class IncomingFiles: Sendable {
         return 0
     }
 
-    /// Leaves an empty folder, or one of the same checkpoint with no names but its own.
+    /// Removes all files that don't belong to this checkpoint.
     private func removeOthers() throws(FileIOError) {
         let origin = folder + ".origin"
         var number = ByteWriter()
@@ -138,8 +137,8 @@ final class IncomingFiles: Sendable {
         }
     }
 
-    /// Checks that every file is whole, and makes their names durable. A file that is not what was promised is emptied,
-    /// so that the next try gets it again. Comes after the last chunk.
+    /// Checks every file after the last chunk and syncs the folder. A file that does not match the manifest is emptied,
+    /// so that the next attempt fetches it again.
     func verify() throws(SnapshotFailure) {
         let entries = state.withLock { $0.entries }
         let bad = try guarded { () throws(FileIOError) -> String? in
@@ -156,7 +155,7 @@ final class IncomingFiles: Sendable {
         if let bad { throw SnapshotFailure("\(bad) is not what was promised; it will be sent again") }
     }
 
-    /// Waits for the chunks that are being written and refuses all others: the folder may be another's from here on.
+    /// Waits for running writes and refuses later ones, so that another transfer may use the folder.
     func close() {
         for writer in writers {
             writer.use { _ in
@@ -190,7 +189,7 @@ final class IncomingFiles: Sendable {
         return chunk.bytes.count
     }
 
-    /// - Parameter blocks: `bytes` and zeros behind them.
+    /// - Parameter blocks: `bytes` with zero padding.
     private func write(
         _ chunk: SnapshotChunk, _ bytes: UnsafeRawBufferPointer, _ blocks: UnsafeRawBufferPointer
     ) throws(FileIOError) {
@@ -243,23 +242,23 @@ final class IncomingFiles: Sendable {
         }
     }
 
-    /// Gives a file its blocks, and one more than it will have: who writes behind the end of a file keeps every other
-    /// writer out meanwhile (ext4, XFS), and a file that is longer than promised is one under way.
+    /// Preallocates a file plus one extra block. A write that extends a file blocks all other writers (ext4, XFS). The
+    /// extra block shows that the file is incomplete.
     private func reserve(_ number: Int, _ file: any File) throws(FileIOError) {
         let block = UInt64(FileCaching.alignmentBytes)
         let blocks = (manifest.files[number].byteCount + block - 1) / block + 1
         do throws(FileIOError) {
             try file.reserve(at: 0, count: blocks * block)
         } catch {
-            // Not every file system can; there it grows as it is written.
+            // On file systems without preallocation, the file grows as it is written.
             if error.reason != .other { throw error }
         }
     }
 
     private func path(_ number: Int) -> String { folder + "/" + manifest.files[number].name }
 
-    /// A failed sync or write leaves a file of unknown content, a failed reservation the space it got: all of the
-    /// folder is given up.
+    /// Runs `body` and deletes the folder if a sync, write or preallocation fails. Those failures leave unknown content
+    /// or wasted space.
     private func guarded<Value>(_ body: () throws(FileIOError) -> Value) throws(SnapshotFailure) -> Value {
         do throws(FileIOError) {
             return try body()

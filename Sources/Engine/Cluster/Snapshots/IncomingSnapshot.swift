@@ -1,4 +1,4 @@
-// A snapshot on its way here: what was asked for, and the place that the next chunk must have.
+// The state of an incoming transfer: the requested files and the position of the next expected chunk.
 import Raft
 
 struct IncomingSnapshot {
@@ -7,12 +7,12 @@ struct IncomingSnapshot {
 
     let peer: NodeID
     let transfer: UInt64
-    /// The leader's when it made the offer.
+    /// The leader's term at the time of the offer.
     let term: Term
     let manifest: SnapshotManifest
     let files: IncomingFiles
     private(set) var phase = Phase.preparing
-    /// When the sender last said anything, on the host's clock.
+    /// The last contact with the sender, on the host's clock.
     private(set) var lastHeard: UInt64
 
     private var wanted: [WantedFile] = []
@@ -20,7 +20,7 @@ struct IncomingSnapshot {
     private var offset: UInt64 = 0
     /// Chunks being written.
     private var writing = 0
-    /// Bytes written since the sender was last told what is wanted.
+    /// Bytes written since the last `want` message.
     private(set) var received: UInt64 = 0
     /// A missing chunk was reported, and has not come yet.
     private var hasReportedGap = false
@@ -36,7 +36,7 @@ struct IncomingSnapshot {
         self.lastHeard = lastHeard
     }
 
-    /// Bytes that have not come yet; all of them until it is known which are there.
+    /// Bytes not yet received; the whole snapshot until the folder is prepared.
     var remainingBytes: UInt64 {
         phase == .preparing ? manifest.byteCount : manifest.byteCount(of: wanted[position...], from: offset)
     }
@@ -45,8 +45,8 @@ struct IncomingSnapshot {
 
     mutating func enter(_ phase: Phase) { self.phase = phase }
 
-    /// So many bytes of each file are there from an earlier try; the rest is wanted.
-    /// - Returns: false when nothing is.
+    /// Starts receiving. `sizes` holds the bytes of each file that an earlier attempt left.
+    /// - Returns: false if nothing is missing.
     mutating func beginReceiving(having sizes: [UInt64], now: UInt64) -> Bool {
         lastHeard = now
         wanted = manifest.files.indices.compactMap { number in
@@ -58,14 +58,14 @@ struct IncomingSnapshot {
         return !wanted.isEmpty
     }
 
-    /// What is still to come, in order; the sender forgets what it sent before.
+    /// Returns the missing files for a new `want` message, which restarts the byte count on both sides.
     mutating func askAgain() -> [WantedFile] {
         received = 0
         guard position < wanted.count else { return [] }
         return [WantedFile(file: wanted[position].file, offset: offset)] + wanted[(position + 1)...]
     }
 
-    /// Takes in the place of a chunk.
+    /// Checks a chunk's position and advances past it if it is the expected one.
     /// - Returns: whether it is the next one, and whether the sender has to be told that chunks are missing.
     mutating func accept(_ chunk: SnapshotChunk, now: UInt64) -> (verdict: Verdict, mustAsk: Bool) {
         lastHeard = now

@@ -1,5 +1,5 @@
-// Cutting the beginning of a log whose entries the state's own files cover. Whole segments go, on the thread for
-// background work; some bytes of log always stay, so that a member that was away for a moment needs no snapshot.
+// Trims the prefix of a log that the state's files cover. A background thread deletes whole segments. Some log always
+// remains, so that a member that was briefly away needs no snapshot.
 import Raft
 import SegmentedLog
 
@@ -10,17 +10,17 @@ struct LogTrimmer {
 
     init(source: SnapshotSource) { self.source = source }
 
-    /// Whether it is time to look at the log again; the look is taken as done.
+    /// Whether it is time to check the log. Also schedules the next check.
     mutating func isDue(now: UInt64) -> Bool {
         guard now >= nextLook else { return false }
         postpone(now: now)
         return !isTrimming
     }
 
-    /// There is nothing to see for a while.
+    /// Delays the next check by one interval.
     mutating func postpone(now: UInt64) { nextLook = now + source.settings.compactionInterval }
 
-    /// Cuts the log in front of `bound`, or of what the state's files do not cover.
+    /// Trims the entries before `bound`, as far as the state's files cover them.
     mutating func trim(
         _ log: SegmentedLog, before bound: LogIndex, members: MembershipHistory, into effects: inout SnapshotEffects
     ) {
@@ -30,11 +30,11 @@ struct LogTrimmer {
         effects.tasks.append(
             SnapshotTask(group: source.group) {
                 do throws(SnapshotFailure) {
-                    // A state that rarely fills its memory would otherwise hold on to any amount of log.
+                    // Without a flush, a store that rarely fills its memtable would retain an unbounded log.
                     if store.flushed.index + 1 < bound { try store.flush() }
                     let first = min(bound, store.flushed.index + 1)
                     do throws(SegmentedLogError) {
-                        // What the log forgets of its members has to stand elsewhere before.
+                        // Store the membership before the entries that define it are deleted.
                         try store.membershipFile.store(
                             index: first - 1, membership: members.membership(asOf: first - 1))
                         try log.trim(before: first)

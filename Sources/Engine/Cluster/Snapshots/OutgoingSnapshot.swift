@@ -1,5 +1,4 @@
-// A snapshot on its way to a member: what the member lacks, and how far that was handed out for reading and
-// acknowledged.
+// The state of an outgoing transfer: the files that the member lacks, and the bytes issued and acknowledged.
 import Raft
 
 /// Bytes of one file of a snapshot.
@@ -15,13 +14,13 @@ struct OutgoingSnapshot {
     let number: UInt64
     let folder: String
     let manifest: SnapshotManifest
-    /// When the member last said anything, and when it was last offered the snapshot, on the host's clock.
+    /// The times of the member's last message and of the last offer, on the host's clock.
     private(set) var lastHeard: UInt64
     var lastOffer: UInt64
     /// Counts the answers to offers; chunks read for an earlier one are void.
     private(set) var attempt = 0
 
-    /// What the member lacks, and how far it was handed out for reading.
+    /// The files that the member lacks, and the position of the next chunk to read.
     private var wanted: [WantedFile] = []
     private var position = 0
     private var offset: UInt64 = 0
@@ -42,14 +41,14 @@ struct OutgoingSnapshot {
 
     var bytesUnderWay: UInt64 { issued - acknowledged }
 
-    /// Bytes that the member lacks still; all of them until it has said what it lacks.
+    /// Bytes that the member still lacks; the whole snapshot until it answers the offer.
     var remainingBytes: UInt64 {
         attempt == 0
             ? manifest.byteCount : manifest.byteCount(of: wanted[position...], from: offset) + bytesUnderWay
     }
 
-    /// The member says what it lacks: from here on only that is sent.
-    /// - Returns: false when it names files or places that the snapshot does not have.
+    /// Restarts the transfer with the files that the member asks for.
+    /// - Returns: false if a file or offset is outside the snapshot.
     mutating func restart(with files: [WantedFile], now: UInt64) -> Bool {
         let isPlausible = files.allSatisfy { file in
             Int(file.file) < manifest.files.count && file.offset < manifest.files[Int(file.file)].byteCount

@@ -1,13 +1,12 @@
-// A chunk of a file as a transport may hand it over: in memory from which direct I/O can write it, its checksum taken
-// while its bytes came in and were near the processor. A transport that can't do this hands over whole batches as for
-// every other message. The memory is nobody else's once the chunk is whole.
+// Lets a transport receive a chunk directly into memory aligned for direct I/O, and checksum it while it is in the CPU
+// cache. Other transports deliver chunks in ordinary batches. A complete chunk owns its memory exclusively.
 import CEngine
 import FileIO
 import Raft
 
-/// What stands before the bytes of a chunk, in a batch that holds nothing else (Docs/Formats/peer-messages.md).
+/// The header of a batch that holds exactly one chunk (Docs/Formats/peer-messages.md).
 public struct ChunkHead: Sendable {
-    /// Bytes of a batch before those of the chunk.
+    /// The size of the header in bytes.
     public static let byteCount = 38
 
     /// A message with a chunk without bytes.
@@ -15,7 +14,7 @@ public struct ChunkHead: Sendable {
     /// Bytes of the chunk.
     public let chunkByteCount: Int
 
-    /// Nil: a batch of `batchBytes` that begins with `bytes` is something else than one chunk.
+    /// Parses the first bytes of a batch of `batchBytes` bytes; nil unless the batch is a single chunk.
     public init?(_ bytes: [UInt8], batchBytes: Int) {
         guard bytes.count == Self.byteCount, batchBytes > Self.byteCount,
             let message = PeerCodec.decodeChunkHead(bytes[...], batchBytes: batchBytes)
@@ -33,9 +32,10 @@ public final class ReceivedChunk: @unchecked Sendable {
     private let slot: ChunkPool.Slot
     private(set) var checksum: UInt32 = 0
 
-    /// Bytes that are received and then still near the processor when their checksum is taken.
+    /// Bytes received and checksummed per step, few enough to stay in the CPU cache.
     private static let blockBytes = 128 << 10
 
+    /// Acquires a buffer for the chunk from `pool`. Call ``fill(_:)`` next.
     public init(_ head: ChunkHead, from pool: ChunkPool) {
         self.head = head
         self.pool = pool
@@ -47,7 +47,7 @@ public final class ReceivedChunk: @unchecked Sendable {
 
     private var memory: UnsafeMutableRawBufferPointer { slot.memory }
 
-    /// Has `read` fill the memory, block by block, until all is there or it says false.
+    /// Calls `read` to fill each block of the buffer. Returns false as soon as `read` does.
     public func fill(_ read: (UnsafeMutableRawBufferPointer) -> Bool) -> Bool {
         for start in stride(from: 0, to: head.chunkByteCount, by: Self.blockBytes) {
             let end = min(start + Self.blockBytes, head.chunkByteCount)
@@ -59,7 +59,7 @@ public final class ReceivedChunk: @unchecked Sendable {
         return true
     }
 
-    /// Takes a chunk out of a batch; nil when it is something else.
+    /// Copies a chunk out of a batch; nil unless the batch is a single chunk.
     public convenience init?(batch: [UInt8], from pool: ChunkPool) {
         guard let head = ChunkHead(Array(batch.prefix(ChunkHead.byteCount)), batchBytes: batch.count) else {
             return nil
@@ -81,7 +81,7 @@ public final class ReceivedChunk: @unchecked Sendable {
         return chunk
     }
 
-    /// The chunk without and with the zeros behind it, up to the end of the last block.
+    /// The chunk's bytes. `blocks` adds zero padding to a block boundary.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<head.chunkByteCount]) }
     var blocks: UnsafeRawBufferPointer { UnsafeRawBufferPointer(memory) }
 }

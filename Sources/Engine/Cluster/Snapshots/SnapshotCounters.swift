@@ -1,7 +1,7 @@
-// How many snapshots a node has sent and received; written by the host's thread, read by whoever shows metrics.
+// Snapshot metrics. The host's thread writes them; any thread may read them.
 import Synchronization
 
-/// Counts since the node was started.
+/// Counts snapshot transfers and log trims since the node started.
 public final class SnapshotCounters: Sendable {
     private let sentCount = Atomic<UInt64>(0)
     private let receivedCount = Atomic<UInt64>(0)
@@ -10,6 +10,7 @@ public final class SnapshotCounters: Sendable {
     private let receivedByteCount = Atomic<UInt64>(0)
     private let compactionCount = Atomic<UInt64>(0)
 
+    /// Creates counters at zero.
     public init() {}
 
     /// Snapshots that another member has installed.

@@ -1,6 +1,5 @@
-// What the two sides of a snapshot transfer and the trimming of a log have in common: the state's files that they work
-// on, and the effects that they return. They own their state and touch nothing else; `Group+Snapshots` carries out what
-// they ask for.
+// Types shared by the snapshot sender, the receiver and the log trimmer. Each changes only its own state and returns
+// effects, which `Group+Snapshots` carries out.
 import Raft
 
 /// The files behind a group's state machine, and how they are sent.
@@ -15,7 +14,7 @@ struct SnapshotSource {
 struct SnapshotEffects {
     var messages: [(peer: NodeID, message: SnapshotMessage)] = []
     var tasks: [SnapshotTask] = []
-    /// Transfers to members that are over, for the core: the member has everything up to `index`, or it failed (0).
+    /// Finished outgoing transfers, to report to the core. `index` is the member's new position, or 0 after a failure.
     var ended: [(peer: NodeID, index: LogIndex)] = []
     var problems: [(kind: Diagnostics.Kind, text: String)] = []
 }

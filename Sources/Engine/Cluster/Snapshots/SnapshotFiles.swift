@@ -1,4 +1,4 @@
-// The sender's file side of a transfer: reading chunks of a checkpoint. Blocks; runs on the thread for background work.
+// Reads chunks of a checkpoint for the sender. Calls block and run on a background thread.
 import Base
 import CEngine
 public import FileIO
@@ -13,7 +13,7 @@ enum SnapshotFiles {
         count: Int
     ) throws(SnapshotFailure) -> [UInt8] {
         do throws(FileIOError) {
-            // The bytes are read to where they stay: each copy of a chunk counts.
+            // Read directly into the message's buffer to avoid a copy.
             var head = ByteWriter()
             let empty = SnapshotChunk(file: file, offset: offset, checksum: 0, bytes: .slice([]))
             PeerCodec.encode(SnapshotMessage(group: group, transfer: transfer, content: .chunk(empty)), into: &head)
@@ -29,10 +29,10 @@ enum SnapshotFiles {
         }
     }
 
-    /// Bytes that are read and then still near the processor when their checksum is taken.
+    /// Bytes read and checksummed per step, few enough to stay in the CPU cache.
     private static let blockBytes = 64 << 10
 
-    /// `prefix` and `count` bytes of a file behind it, and the checksum of those.
+    /// Returns `prefix` followed by `count` bytes of the file, and the checksum of the file's bytes.
     private static func read(
         _ file: any File, count: Int, at offset: UInt64, after prefix: [UInt8]
     ) throws(FileIOError) -> ([UInt8], checksum: UInt32) {

@@ -1,18 +1,21 @@
-// What a snapshot consists of: where in the log it stands, who the members were there, and its files. The same bytes
-// open a transfer and, under a header, mark a half-done installation on disk. Docs/Formats/snapshot.md.
+// Describes a snapshot: its log position, membership and files. The same encoding starts a transfer and, with a header,
+// records an unfinished installation on disk (Docs/Formats/snapshot.md).
 import Base
 import CEngine
 public import Raft
 
 /// The description of one snapshot.
 public struct SnapshotManifest: Hashable, Sendable {
+    /// One file of a snapshot.
     public struct File: Hashable, Sendable {
         /// A plain name, without folder.
         public var name: String
+        /// The file's size in bytes.
         public var byteCount: UInt64
-        /// CRC-32C of the whole file. Finds damage; it tells no two files apart: one that ends with its own CRC-32C, as
-        /// many of ours do, has the same checksum as every other one.
+        /// The CRC-32C of the whole file. It detects damage but does not identify a file: all files that end with their
+        /// own CRC-32C, as many of ours do, have the same checksum.
         public var checksum: UInt32
+        /// Describes a file whose size and checksum are known.
         public init(name: String, byteCount: UInt64, checksum: UInt32) {
             self.name = name
             self.byteCount = byteCount
@@ -20,9 +23,10 @@ public struct SnapshotManifest: Hashable, Sendable {
         }
     }
 
-    /// What wrote the files; only the same can read them.
+    /// The storage format of the files. The receiver must use the same one.
     public var format: String
-    /// Names the checkpoint among all nodes and times. Files of an earlier try count only when it is the same.
+    /// The checkpoint's id, unique across nodes and restarts. Files of an earlier attempt are reused only if it
+    /// matches.
     public var checkpoint: UInt64
     /// The last entry that the files cover.
     public var point: SnapshotPoint
@@ -30,8 +34,10 @@ public struct SnapshotManifest: Hashable, Sendable {
     public var nextOffset: UInt64
     /// The members as of `point`.
     public var membership: GroupMembership
+    /// The snapshot's files, in transfer order.
     public var files: [File]
 
+    /// Creates a manifest from its fields.
     public init(
         format: String, checkpoint: UInt64, point: SnapshotPoint, nextOffset: UInt64 = 0, membership: GroupMembership,
         files: [File]
@@ -44,9 +50,10 @@ public struct SnapshotManifest: Hashable, Sendable {
         self.files = files
     }
 
+    /// The total size of the files in bytes.
     public var byteCount: UInt64 { files.reduce(0) { $0 + $1.byteCount } }
 
-    /// Bytes from a place in the first of some files to the end of the last one.
+    /// The remaining bytes of the `wanted` files, starting at `offset` in the first.
     func byteCount(of wanted: ArraySlice<WantedFile>, from offset: UInt64) -> UInt64 {
         wanted.enumerated().reduce(0) { sum, file in
             let (size, start) = (
@@ -56,11 +63,11 @@ public struct SnapshotManifest: Hashable, Sendable {
         }
     }
 
-    /// Bounds of what is believed of a peer.
+    /// Limits on manifests from peers.
     static let filesMax = 1 << 20
     static let nameBytesMax = 200
     static let fileBytesMax: UInt64 = 1 << 40
-    /// Of the entry and the offset that a log begins anew behind: as much again is left for what follows.
+    /// The largest index or offset of a snapshot. Half of the range remains for later entries.
     static let positionMax = PeerCodecLimits.positionMax / 2
 
     func encode(into writer: inout ByteWriter) {
@@ -120,7 +127,7 @@ public struct SnapshotManifest: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Nil when the bytes are not a whole manifest of this version.
+    /// Decodes a manifest file; nil if it is damaged or of another version.
     public init?(fileBytes: [UInt8]) {
         guard fileBytes.count > 16 else { return nil }
         let body = fileBytes.count - 4
@@ -135,7 +142,7 @@ public struct SnapshotManifest: Hashable, Sendable {
 }
 
 extension SnapshotManifest.File {
-    /// A peer's name for a file must not lead anywhere else.
+    /// Whether the size is in range and the name, which comes from a peer, can't escape the folder.
     fileprivate var isPlausible: Bool {
         let bytes = name.utf8
         return !bytes.isEmpty && bytes.count <= SnapshotManifest.nameBytesMax

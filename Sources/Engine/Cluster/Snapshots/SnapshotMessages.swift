@@ -1,10 +1,9 @@
-// What two hosts say to each other while one sends the other a snapshot; the layout is in Docs/Formats/snapshot.md.
-// Messages may be lost or come twice: an offer is repeated until it is answered, and chunks are asked for again by
-// their place.
+// The messages of a snapshot transfer (Docs/Formats/snapshot.md). They may be lost or duplicated: the sender repeats an
+// offer until it is answered, and the receiver requests missing chunks by offset.
 import Base
 import Raft
 
-/// A message of a snapshot transfer. `transfer` is unique per sending host and start of it.
+/// A message of a snapshot transfer. `transfer` is unique for each start of the sending host.
 struct SnapshotMessage {
     enum Content {
         /// Leader to member: this is what I have. `term` is the leader's.
@@ -13,9 +12,10 @@ struct SnapshotMessage {
         case want([WantedFile])
         /// Leader to member: bytes of a file.
         case chunk(SnapshotChunk)
-        /// Member to leader: so many bytes of what was last wanted are written. Also says "I am still busy".
+        /// Member to leader: the bytes written since the last `want`. Also serves as a keep-alive.
         case received(UInt64)
-        /// Member to leader: the end. `index` is what the member has now, 0 when it did not work, for the reason given.
+        /// Member to leader: the transfer is over. `index` is the member's new position, or 0 if it failed for
+        /// `reason`.
         case finished(index: LogIndex, reason: String)
     }
     var group: GroupID

@@ -1,6 +1,5 @@
-// The member's side of a snapshot transfer: gather the files and check them. The whole then goes to the core, and the
-// log writer puts it in the place of log and state; until that is durable nothing is applied and nothing is
-// acknowledged.
+// The member's side of a snapshot transfer: collects and checks the files. If the core accepts the snapshot, the log
+// writer replaces the log and the state with it. Nothing is applied or acknowledged until that is durable.
 import FileIO
 import Raft
 import SegmentedLog
@@ -8,7 +7,7 @@ import SegmentedLog
 struct SnapshotReceiver {
     private let source: SnapshotSource
     private var incoming: IncomingSnapshot?
-    /// Of the newest transfer, also when it is over: chunks of it may still be under way.
+    /// The files of the newest transfer. Kept after it is abandoned, because chunk writes may still be running.
     private var files: IncomingFiles?
     /// Since when received files lie around unused; 0: since before the start.
     private var leftoversSince: UInt64?
@@ -21,7 +20,7 @@ struct SnapshotReceiver {
     var isReceiving: Bool { incoming != nil }
     /// Bytes that have not come yet; nil when nothing comes in.
     var remainingBytes: UInt64? { incoming?.remainingBytes }
-    /// Nothing comes in, and nothing is left of what came.
+    /// Whether no transfer is running and no leftover files remain.
     var isIdle: Bool { incoming == nil && leftoversSince == nil }
     /// A received snapshot is taking the place of log and state.
     var isInstalling: Bool { incoming?.phase == .installing }
@@ -29,7 +28,7 @@ struct SnapshotReceiver {
     // MARK: messages of the sender
 
     /// - Parameters:
-    ///   - committed: what this node has anyway.
+    ///   - committed: this node's commit index.
     ///   - room: bytes that the disk has for files.
     mutating func offered(
         _ manifest: SnapshotManifest, term: Term, transfer: UInt64, from peer: NodeID, committed: LogIndex,
@@ -143,7 +142,7 @@ struct SnapshotReceiver {
             SnapshotTask(group: source.group) {
                 do throws(SnapshotFailure) {
                     try files.verify()
-                    // What the checksums say is only that the files are the sender's.
+                    // The checksums prove only that the files match the sender's, not that they are valid.
                     try store.check(manifest)
                     return SnapshotOutcome(content: .verified(files, nil))
                 } catch {
@@ -152,8 +151,8 @@ struct SnapshotReceiver {
             })
     }
 
-    /// All files are here and whole, or `failure` says why not.
-    /// - Returns: the message by which the core decides whether they are of use.
+    /// Handles the result of verifying the files.
+    /// - Returns: the snapshot message for the core, which decides whether to install it.
     mutating func verified(
         _ files: IncomingFiles, _ failure: SnapshotFailure?, by own: NodeID, now: UInt64,
         into effects: inout SnapshotEffects
@@ -169,10 +168,9 @@ struct SnapshotReceiver {
         return (message, incoming.manifest.membership.configuration)
     }
 
-    // MARK: the switch
+    // MARK: installation
 
-    /// The core wants the snapshot.
-    /// - Returns: what takes the place of log and state.
+    /// Returns the installation for the log writer, after the core accepted the snapshot.
     mutating func beginInstalling(_ point: SnapshotPoint) -> (install: SnapshotInstall, nextOffset: UInt64) {
         guard let incoming, incoming.manifest.point == point else {
             preconditionFailure("the core asks only for the snapshot that it was just given")
@@ -181,7 +179,7 @@ struct SnapshotReceiver {
         return (SnapshotInstall(store: source.store, manifest: incoming.manifest), incoming.manifest.nextOffset)
     }
 
-    /// The core has no use for what was received.
+    /// Ends a transfer whose snapshot the core did not accept.
     mutating func decline(committed: LogIndex, now: UInt64, into effects: inout SnapshotEffects) {
         guard let incoming else { return }
         let isKnown = committed >= incoming.manifest.point.index
@@ -192,12 +190,11 @@ struct SnapshotReceiver {
             incoming.transfer, incoming.peer, into: &effects)
     }
 
-    /// Log and state are those of the snapshot, durably.
-    /// - Returns: the members as of it.
+    /// Ends the transfer once the installation is durable, and returns the snapshot's membership.
     mutating func finishInstalling(into effects: inout SnapshotEffects) -> GroupMembership? {
         guard let incoming else { return nil }
         self.incoming = nil
-        // With its buffers: every chunk of it is done.
+        // All chunks are written, so release the buffers.
         files = nil
         source.counters.noteReceived()
         say(
@@ -206,7 +203,7 @@ struct SnapshotReceiver {
         return incoming.manifest.membership
     }
 
-    // MARK: trouble and time
+    // MARK: failures and timeouts
 
     private mutating func fail(_ reason: String, now: UInt64, into effects: inout SnapshotEffects) {
         guard let incoming else { return }

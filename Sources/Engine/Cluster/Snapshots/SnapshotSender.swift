@@ -1,10 +1,10 @@
-// The leader's side of a snapshot transfer: make a checkpoint, offer it, send what the member lacks within a window and
-// a rate, and say how it ended. One transfer at a time; the core waits for the others' turns without harm.
+// The leader's side of a snapshot transfer: makes a checkpoint, offers it, sends the missing parts within a window and
+// a rate limit, and reports the result. A group runs one transfer at a time; other members wait in a queue.
 import FileIO
 import Raft
 
 struct SnapshotSender {
-    /// What the sender has to know of its group.
+    /// The group state that the sender needs.
     struct Leadership {
         var term: Term
         /// The first entry that the log still has.
@@ -42,21 +42,21 @@ struct SnapshotSender {
         lastTransfer = seed
     }
 
-    /// Nobody is sent anything, and no checkpoint is kept.
+    /// Whether no transfer is running or queued, and no checkpoint is kept.
     var isIdle: Bool { transfer == nil && waiting.isEmpty && checkpoint == nil && !isCheckpointing }
 
-    /// Bytes that the member still lacks; nil when nobody is sent anything.
+    /// Bytes that the member still lacks; nil without a transfer.
     var remainingBytes: UInt64? { transfer?.remainingBytes }
 
-    /// The newest entry of the checkpoint that is being sent, or is about to be: the log must go on behind it.
+    /// The last entry of the checkpoint in use. The log must keep all later entries.
     var sentIndex: LogIndex? {
         transfer != nil || !waiting.isEmpty ? checkpoint?.manifest.point.index : nil
     }
 
-    /// Members need entries that the log no longer has.
+    /// Queues members that need entries the log no longer has.
     mutating func need(_ peers: [NodeID]) {
         for peer in peers {
-            // Asked anew during a transfer: what runs belongs to an earlier leadership.
+            // A repeated request means that the running transfer belongs to an earlier leadership.
             if transfer?.peer == peer { transfer = nil }
             if !waiting.contains(peer) { waiting.append(peer) }
         }
@@ -170,7 +170,7 @@ struct SnapshotSender {
 
     // MARK: a transfer
 
-    /// A member's answer to an offer or to chunks; one to another transfer says nothing.
+    /// Handles a member's answer to an offer or to chunks. Ignores answers to other transfers.
     mutating func receive(
         _ message: SnapshotMessage, from peer: NodeID, now: UInt64, into effects: inout SnapshotEffects
     ) {
@@ -199,7 +199,7 @@ struct SnapshotSender {
         let settings = source.settings
         let elapsed = min(now - min(refilledAt, now), 1_000_000_000)
         let room = UInt64(settings.windowBytes)
-        // Whole seconds of a high rate are more than 64 bits hold.
+        // Use Double: a high rate times nanoseconds overflows 64 bits.
         let earned = min(Double(settings.bytesPerSecond.value) * Double(elapsed) / 1e9, Double(room))
         budget = min(budget + UInt64(earned), room)
         refilledAt = now
@@ -232,7 +232,7 @@ struct SnapshotSender {
     }
 
     /// A chunk was read and sent, or could not be.
-    /// - Returns: the member and the bytes that went to it, for the count of what was sent.
+    /// - Returns: the member and the bytes sent to it, for metrics.
     mutating func sent(
         transfer number: UInt64, attempt: Int, _ result: Result<Int, SnapshotFailure>, now: UInt64,
         into effects: inout SnapshotEffects
@@ -265,7 +265,7 @@ struct SnapshotSender {
 }
 
 extension SnapshotTask {
-    /// Removes a folder. What stays is removed by the next checkpoint or the next start.
+    /// Removes a folder. After a failure, the next checkpoint or restart removes the rest.
     static func removal(of folder: String, _ source: SnapshotSource) -> SnapshotTask {
         let (fileSystem, group) = (source.store.fileSystem, source.group)
         return SnapshotTask(group: group) {

@@ -1,24 +1,26 @@
-// How much log a node keeps behind its state's files, and how fast it sends those files to a member that needs more.
+// Settings for log retention and snapshot transfers.
 
 /// Tuning of log compaction and of snapshot transfer. Times in nanoseconds.
 public struct SnapshotSettings: Sendable {
-    /// Bytes of log that stay for members that lag, whatever the state's files cover; whole segments are dropped.
+    /// Bytes of log kept for lagging members, even if the state's files cover them. Only whole segments are deleted.
     public var logRetainedBytes: UInt64 = 256 << 20
     /// Bytes of log that a leader keeps at most for a member that is alive and lags further.
     public var logRetainedForLiveBytes: UInt64 = 1 << 30
-    /// How often the log is looked at.
+    /// The interval between checks for log segments to trim.
     public var compactionInterval: UInt64 = 1_000_000_000
-    /// Bytes of a file in one message. A chunk wakes a dozen threads on its way; more of them would cost more than they
-    /// carry.
+    /// The size of a chunk in bytes. Each chunk wakes about a dozen threads, so smaller chunks would have too much
+    /// overhead.
     public var chunkBytes = 512 << 10
-    /// Bytes that one write hands to the disk: a small sync waits for what is before it.
+    /// The largest single disk write, in bytes. A small sync has to wait for the writes queued before it.
     public var writeBytes = 512 << 10
-    /// Bytes sent and not yet acknowledged. Small, so that a chunk is still near the processor at each of its stations
-    /// and the disk never has many before a small sync; enough for ``bytesPerSecond`` over 20 ms there and back.
+    /// The most bytes sent and not yet acknowledged.
+    ///
+    /// A small window keeps chunks in the CPU cache and the disk's queue short. The default sustains ``bytesPerSecond``
+    /// at a round-trip time of 20 ms.
     public var windowBytes = 3 << 20
-    /// Bytes of files sent in a second, to all members together.
+    /// The send rate limit in bytes per second. Each group applies it separately.
     public let bytesPerSecond = AdjustableLimit(128 << 20)
-    /// Bytes received between two syncs of a file, so that the disk is never given a mountain at once.
+    /// Bytes of buffered writes between two syncs of a received file, which keeps each sync short.
     public var syncBytes: UInt64 = 8 << 20
     /// Silence after which the offer is repeated.
     public var retryInterval: UInt64 = 1_000_000_000
@@ -27,5 +29,6 @@ public struct SnapshotSettings: Sendable {
     /// How long a checkpoint is kept for the next member that needs it, or for the next try; the same for received
     /// files.
     public var checkpointLifetime: UInt64 = 30_000_000_000
+    /// Creates the default settings.
     public init() {}
 }

@@ -1,28 +1,29 @@
-// What a state machine with files of its own offers, so that its log can be cut and its files sent to other members.
-// Called on threads that may block, never on the host's.
+// The interface to a state machine's files, for trimming its log and sending snapshots. Blocking calls never run on the
+// host's thread.
 public import FileIO
 public import Raft
 public import SegmentedLog
 
-/// The files behind a state machine. Calls other than ``flushed`` block and come one at a time.
+/// The files behind a state machine. The throwing methods block and are called one at a time.
 public protocol SnapshotStore: AnyObject, Sendable {
+    /// The file system that holds the files.
     var fileSystem: any FileSystem { get }
-    /// Names what wrote the files; a member with another format can't use them.
+    /// The name of the storage format. A member with another format can't use the files.
     var format: String { get }
-    /// Where received files gather. On the same file system as the state, so that they can take its place.
+    /// The folder for received files. It is on the same file system as the state, so that they can replace it.
     var incomingFolder: String { get }
-    /// Whether something may be left there of a transfer to an earlier run; it is removed after a while.
+    /// Whether the incoming folder may hold files from before a restart. They are removed after a while.
     var mayHaveLeftovers: Bool { get }
     /// The newest entry that the files cover. Any thread.
     var flushed: SnapshotPoint { get }
-    /// Who the members were where the log begins.
+    /// The file that stores the membership as of the log's start.
     var membershipFile: MembershipFile { get }
 
-    /// Bytes of log that stay at most for members that lag; for a small state, whose files are sent in a moment.
+    /// The most bytes of log kept for lagging members. A small state, which is quick to send, can lower it.
     var logRetainedBytesMax: UInt64 { get }
 
-    /// The first entry that has to stay, where the log is the state's data and only the state says what may go; nil
-    /// where the log is cut by its size. Any thread; returns at once.
+    /// The first entry to keep, if the log is the state's data; nil if the log is trimmed by size. Any thread may read
+    /// it; it does not block.
     var firstIndexKept: LogIndex? { get }
 
     /// Writes everything applied so far to files.
@@ -31,32 +32,39 @@ public protocol SnapshotStore: AnyObject, Sendable {
     /// Makes a checkpoint in a folder of its own; `number` tells it from earlier ones.
     func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint
 
-    /// Whether files are being sent: what else wants the disk, and can wait, should. Any thread; returns at once.
+    /// Tells the store whether a snapshot is being sent, so that it can defer other disk I/O. Any thread may call it;
+    /// it does not block.
     func sending(_ isUnderWay: Bool)
 
-    /// Reads the files in ``incomingFolder`` as what they are to become, to the last byte, and changes nothing of them
-    /// or of the state. Files that can't take the state's place are removed: the same ones would come to nothing again.
-    /// - Throws: what is wrong with them.
+    /// Validates every byte of the files in ``incomingFolder``, without changing them or the state.
+    /// - Throws: if the files can't replace the state. They are then removed, so that a retry does not reuse them.
     func check(_ manifest: SnapshotManifest) throws(SnapshotFailure)
 
-    /// Replaces the state by the files in ``incomingFolder``, which were checked, and lets `log` go on behind them.
+    /// Replaces the state with the checked files in ``incomingFolder`` and restarts `log` after the snapshot.
     /// Durable on return; after a crash at any moment the node opens with either the old state and log or the new ones.
     func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure)
 }
 
 extension SnapshotStore {
+    /// By default, only the snapshot settings limit the retained log.
     public var logRetainedBytesMax: UInt64 { .max }
+    /// By default, the log is trimmed by size.
     public var firstIndexKept: LogIndex? { nil }
+    /// By default, leftover files may exist.
     public var mayHaveLeftovers: Bool { true }
 }
 
 /// A checkpoint on disk.
 public struct SnapshotCheckpoint: Hashable, Sendable {
+    /// The folder that holds the checkpoint's files.
     public var folder: String
+    /// The last entry that the files cover.
     public var point: SnapshotPoint
     /// Offset of the next record after `point`; 0 where entries hold no records.
     public var nextOffset: UInt64
+    /// The files in the folder.
     public var files: [SnapshotManifest.File]
+    /// Describes an existing checkpoint.
     public init(folder: String, point: SnapshotPoint, nextOffset: UInt64 = 0, files: [SnapshotManifest.File]) {
         self.folder = folder
         self.point = point
@@ -65,20 +73,23 @@ public struct SnapshotCheckpoint: Hashable, Sendable {
     }
 }
 
-/// Why work for a snapshot failed; the sentence names file and cause.
+/// An error of a snapshot task.
 public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
+    /// A sentence that names the file and the cause.
     public var description: String
+    /// Creates a failure with a message.
     public init(_ description: String) { self.description = description }
 }
 
-/// Background work of one group: reading, writing and checking snapshot files, and cutting its log.
+/// A group's background task: it reads, writes or checks snapshot files, or trims the log.
 public struct SnapshotTask: Sendable {
-    /// So many independent tasks are worth running at once: the disk has a chunk while a thread is on its way with the
+    /// The number of independent tasks worth running at once: the disk writes one chunk while a thread prepares the
     /// next.
     public static let independentMax = 2
 
+    /// The group that submitted the task.
     public let group: GroupID
-    /// May run beside others and overtake them.
+    /// Whether the task may run concurrently with other tasks and overtake them.
     public let isIndependent: Bool
     /// Sends an encoded message to a member on the snapshot lane. May drop it; must not block.
     public typealias Send = (_ message: [UInt8], _ peer: NodeID) -> Void
@@ -94,10 +105,8 @@ public struct SnapshotTask: Sendable {
         self.body = body
     }
 
-    /// Does the work. Blocks; call it on a thread that may, in the order in which tasks were submitted unless it is
-    /// independent.
-    /// - Parameter send: what was read for a member goes out at once, on the same thread: it is still near the
-    ///   processor.
+    /// Runs the task. Call it on a thread that may block, in submission order unless the task is independent.
+    /// - Parameter send: sends a chunk on the same thread, while it is still in the CPU cache.
     public func perform(_ send: Send) -> SnapshotOutcome { body(send) }
 }
 
@@ -108,7 +117,7 @@ public struct SnapshotOutcome: Sendable {
         case checkpointed(Result<SnapshotCheckpoint, SnapshotFailure>)
         /// A chunk was read and sent; the bytes of its message.
         case sent(transfer: UInt64, attempt: Int, Result<Int, SnapshotFailure>)
-        /// Of one try to receive; those of an earlier one are of no interest, though it may have been the same
+        /// The `IncomingFiles` identify the attempt. Outcomes of earlier attempts are ignored, even within one
         /// transfer.
         case prepared(IncomingFiles, Result<[UInt64], SnapshotFailure>)
         case written(IncomingFiles, Result<Int, SnapshotFailure>)
@@ -119,7 +128,7 @@ public struct SnapshotOutcome: Sendable {
     let content: Content
 }
 
-/// The switch to a received snapshot, as part of a ``StorageRequest``.
+/// The installation of a received snapshot, as part of a ``StorageRequest``.
 public struct SnapshotInstall: Sendable {
     var store: any SnapshotStore
     var manifest: SnapshotManifest

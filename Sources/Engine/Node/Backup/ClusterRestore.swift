@@ -1,7 +1,6 @@
-// Makes the data folder of a new cluster's first node out of the groups of a backup. Every group begins with the state
-// or the log that the backup has, with this node as its only member; other nodes are added afterwards, and get their
-// replicas as always. It writes into an empty folder that no node uses, and checks nothing that the caller has checked:
-// the files' checksums. Blocks.
+// Builds the data folder of a new cluster's first node from a backup. Each group starts from the backup's state or log,
+// with this node as its only member. Nodes added later get their replicas as usual. The folder must be empty and
+// unused, and the caller must have verified the files' checksums. Blocks.
 import Base
 public import Broker
 public import Cluster
@@ -10,21 +9,24 @@ public import Raft
 import SegmentedLog
 import Storage
 
-/// A cluster's groups on their way from a backup into a data folder.
+/// Restores a cluster's groups from a backup into a data folder.
 public struct ClusterRestore {
-    /// A group as it stands in the backup.
+    /// One group in the backup.
     public struct Group: Sendable {
+        /// The Raft group's id.
         public var id: GroupID
-        /// See ``GroupBackup/format``.
+        /// The format of the files; see ``GroupBackup/format``.
         public var format: String
-        /// See ``GroupBackup/point``.
+        /// The entry after which the restored log starts; see ``GroupBackup/point``.
         public var point: SnapshotPoint
+        /// The offset of the first record after `point`.
         public var nextOffset: UInt64
-        /// Where its files are.
+        /// The folder that holds the group's backup files.
         public var folder: String
-        /// Their names.
+        /// The names of the files in `folder`.
         public var files: [String]
 
+        /// Describes one group of a backup.
         public init(
             id: GroupID, format: String, point: SnapshotPoint, nextOffset: UInt64, folder: String, files: [String]
         ) {
@@ -39,16 +41,16 @@ public struct ClusterRestore {
 
     /// Where a group's files belong.
     private struct Place {
-        /// Of its files below `node/raft`, and in the registry.
+        /// The base name of its files in `node/raft`, and its name in the registry.
         var stem: String
-        /// Of the log, in the data folder.
+        /// Relative to the data folder.
         var logFolder: String
-        /// Of the state's files.
+        /// Relative to the data folder.
         var stateFolder: String
         var isIndexed = true
         var segmentBytes: UInt64?
         var membership: GroupMembership
-        /// What people call a partition.
+        /// A partition's name, such as `events-3`.
         var title: String?
     }
 
@@ -64,11 +66,13 @@ public struct ClusterRestore {
     /// The members that the new cluster begins with.
     public var membership: ClusterMembership { state.state.membership }
 
+    /// Prepares a restore without writing anything.
     /// - Parameters:
-    ///   - directory: the data folder to be.
-    ///   - member: the node that it belongs to.
-    ///   - clusterID: of the new cluster, never that of the old one: their nodes must not meet.
+    ///   - directory: the new data folder.
+    ///   - member: the node that will own the folder.
+    ///   - clusterID: the new cluster's id. It must differ from the old one, so that old and new nodes never connect.
     ///   - controller: the old controller's state.
+    ///   - fileSystem: holds the backup and the data folder.
     public init(
         directory: String, member: Member, clusterID: String, controller: ControllerSnapshot,
         fileSystem: any FileSystem
@@ -99,7 +103,7 @@ public struct ClusterRestore {
 
     // MARK: places
 
-    /// Of all groups that the new cluster has.
+    /// The file locations of all groups in the new cluster.
     private var places: [GroupID: Place] {
         var places: [GroupID: Place] = [.controller: controller, .keyValue: keyValue]
         for topic in state.state.records {
@@ -161,7 +165,7 @@ public struct ClusterRestore {
     /// Makes this node the only member of a group whose log is complete.
     private func settle(_ id: GroupID, in place: Place, on log: SegmentedLog, term: UInt64) throws {
         _ = try log.markEnd()
-        // Changes of the old members that the log holds are history: the new members count from its end on.
+        // The new membership applies from the log's end, which overrides older membership entries.
         try MembershipFile(path: "\(directory)/node/raft/\(place.stem).members", fileSystem: fileSystem)
             .store(index: log.lastIndex, membership: place.membership)
         try HardStateFile.replace(
@@ -191,8 +195,8 @@ public struct ClusterRestore {
             directory: "\(directory)/\(place.logFolder)", fileSystem: fileSystem, options: options, floor: nil)
     }
 
-    /// Appends the entries of a partition, and one without content: the last entry of a log is looked at when a node
-    /// starts, and must not be a change of the old members.
+    /// Appends a partition's entries and then a no-op. A starting node replays the log's last entry, so that entry must
+    /// not be a membership change of the old cluster.
     private func append(framesOf path: String, to log: SegmentedLog) throws {
         let file = try fileSystem.open(path, .read)
         let size = try file.size()
@@ -209,7 +213,7 @@ public struct ClusterRestore {
         try close(log, in: max(log.lastTerm, 1))
     }
 
-    /// Appends an entry without content.
+    /// Appends a no-op entry and syncs the log.
     private func close(_ log: SegmentedLog, in term: UInt64) throws {
         var end = FrameBatch()
         end.append(
@@ -232,13 +236,17 @@ public struct ClusterRestore {
 
     // MARK: survivors
 
-    /// Makes a cluster of one out of the folder of a node whose peers are lost for good. Entries count that no majority
-    /// ever had, and what only the others had is gone. May be repeated after a failure.
+    /// Turns the folder of a node whose peers are permanently lost into a single-node cluster.
+    ///
+    /// Uncommitted local entries become committed, and entries that only the peers had are lost. May be repeated after
+    /// a failure.
     /// - Parameters:
-    ///   - directory: the node's folder; it must not be running.
+    ///   - directory: the node's data folder. The node must not be running.
+    ///   - member: the surviving node.
     ///   - founders: the members that the controller's log begins with.
-    ///   - clusterID: see ``init(directory:member:clusterID:controller:fileSystem:)``.
-    /// - Returns: the members of the new cluster, and the partitions of which this node has nothing.
+    ///   - clusterID: the new cluster's id, which must differ from the old one.
+    ///   - fileSystem: holds the data folder.
+    /// - Returns: the new membership, and the partitions that had no replica on this node.
     public static func takeOver(
         _ directory: String, member: Member, founders: [Member], clusterID: String, fileSystem: any FileSystem
     ) throws -> (membership: ClusterMembership, lost: [String]) {

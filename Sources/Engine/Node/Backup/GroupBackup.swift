@@ -1,6 +1,5 @@
-// One group while it is copied for a backup: the files that a new replica would get, and behind them, where the log is
-// the data, the log's committed frames. It reads one piece at a time, as fast as somebody takes them. Blocks; never
-// used on the host's thread.
+// Streams one group for a backup: its snapshot files and, for a partition, the log's committed frames. It reads one
+// chunk at a time, at the caller's pace. Blocks; never reads on the host's thread.
 import Base
 import CEngine
 public import Cluster
@@ -9,34 +8,36 @@ public import Raft
 import SegmentedLog
 import Synchronization
 
-/// The copy of one group, as of one entry. Its files stay on the disk until the last reference goes.
+/// A backup of one group as of one entry. Its checkpoint stays on disk until this object is released.
 public final class GroupBackup: Sendable {
-    /// The file with a partition's log: `u32 length | frames`, again and again.
+    /// The name of the file with a partition's log, a sequence of `u32 length | frames`.
     public static let framesName = "frames"
-    /// Bytes of a piece, at most.
+    /// The maximum size of a chunk.
     public static let pieceBytes = 1 << 20
 
-    /// Some bytes of a file; they continue the piece before, if that was of the same file.
+    /// A chunk of a file. The chunks of each file arrive in order.
     public struct Piece: Sendable {
+        /// The file's name.
         public var file: String
+        /// The file's next bytes.
         public var bytes: [UInt8]
     }
 
     private struct Progress {
         /// Files of the checkpoint that are not read to their end.
         var files: ArraySlice<SnapshotManifest.File>
-        /// Bytes read of the first of them.
+        /// Bytes read from the current file.
         var position: UInt64 = 0
         /// The next entry to read; nil: the group's log is not a part of the copy.
         var nextIndex: LogIndex?
         /// Read, and not handed out yet.
         var frames: ArraySlice<UInt8> = []
-        /// Of the file that is being read.
+        /// The running CRC-32C of the current file.
         var checksum: UInt32 = 0
         var finished: [SnapshotManifest.File] = []
     }
 
-    /// What wrote the files.
+    /// The snapshot format: `partition`, `controller` or a storage engine's name.
     public let format: String
     /// The last entry that the state's files cover, or the one in front of a partition's log.
     public let point: SnapshotPoint
@@ -69,19 +70,20 @@ public final class GroupBackup: Sendable {
         progress = Mutex(Progress(files: (checkpoint?.files ?? [])[...], nextIndex: isLogData ? point.index + 1 : nil))
     }
 
-    /// ``SnapshotStore/format`` of a group whose log is its data.
+    /// The snapshot format of a partition, whose log is its data.
     public static let partitionFormat = "partition"
 
     deinit {
-        // A start of the node removes what is left of it.
+        // If this fails, the node's next start removes the folder.
         if let folder { try? fileSystem.removeTree(folder) }
     }
 
     /// The files with their checksums; complete once ``next()`` has returned nil.
     public var files: [SnapshotManifest.File] { progress.withLock { $0.finished } }
 
-    /// The next bytes; nil when everything was handed out.
-    /// - Throws: also when retention has removed a part of the log that was still to be read: begin again.
+    /// Reads the next chunk; nil at the end.
+    /// - Throws: `SnapshotFailure` if a file is unreadable or damaged, or if retention removed unread entries. In the
+    ///   last case, restart the backup.
     public func next() throws(SnapshotFailure) -> Piece? {
         let result = progress.withLock { progress in
             Result { () throws(SnapshotFailure) -> Piece? in

@@ -1,13 +1,12 @@
-// Copies of a running node's groups, one at a time, for a backup of the whole cluster. Each covers everything that was
-// acknowledged before it was asked for, whichever replica is asked, and stops nobody who writes.
+// Backs up a running node's groups one at a time, without blocking writers. On any replica, a backup covers all writes
+// that were acknowledged before it was requested.
 public import Cluster
 import Raft
 import SegmentedLog
 
 /// A node whose groups can be copied.
 public protocol BackupService: AnyObject, Sendable {
-    /// Begins a copy of a group that this node has a replica of.
-    /// - Parameter completion: called on a thread that may not block.
+    /// Starts a backup of a group that has a replica on this node. `completion` must not block.
     func backup(_ group: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void)
 }
 
@@ -16,12 +15,13 @@ public final class NodeBackup: BackupService {
     private let inbox: HostInbox
     private let blocking: any BlockingExecutor
 
-    /// - Parameter blocking: makes the checkpoints.
+    /// Creates the service. Checkpoints are written on `blocking`.
     public init(inbox: HostInbox, blocking: any BlockingExecutor) {
         self.inbox = inbox
         self.blocking = blocking
     }
 
+    /// Waits until this replica has applied all acknowledged writes, then starts a backup of it.
     public func backup(_ id: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void) {
         let read = ReadRequest { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
@@ -42,7 +42,7 @@ public final class NodeBackup: BackupService {
     ) {
         let checkpoint: SnapshotCheckpoint?
         do throws(SnapshotFailure) {
-            // Nobody needs more than the log of a partition that still has all of it.
+            // A partition with a complete log needs no checkpoint.
             let isWhole = store.format == GroupBackup.partitionFormat && log.firstIndex == 1
             checkpoint = isWhole ? nil : try store.checkpoint(.random(in: 1 ... .max))
         } catch {

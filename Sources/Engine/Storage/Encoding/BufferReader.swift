@@ -1,8 +1,6 @@
-// Walks foreign bytes: each step says whether the bytes were there. The reading half of every format of this module; it
-// must never read outside its buffer, whatever the bytes say.
+// Decodes untrusted bytes for every format of this module. It must never read outside its buffer.
 
-/// A cursor over bytes that somebody else keeps alive. Every `read` answers nil, and stays where it is, when the bytes
-/// end.
+/// A cursor over bytes that the caller keeps alive. A `read` past the end returns nil and does not move the cursor.
 struct BufferReader {
     let buffer: UnsafeRawBufferPointer
     private(set) var position = 0

@@ -1,5 +1,5 @@
-// Bytes that are gathered from front to back and given out as one piece: a column of a block while it is built. Raw
-// memory that is never shared, so that adding costs a bounds check and a copy. It keeps its memory when it is emptied.
+// An append-only buffer for one column of a block under construction. Its raw memory is never shared, so an append
+// costs a bounds check and a copy. It keeps its memory when it is emptied.
 
 struct ByteColumn: ~Copyable {
     private var memory: UnsafeMutableRawBufferPointer
@@ -32,7 +32,7 @@ struct ByteColumn: ~Copyable {
         count &+= size
     }
 
-    /// The value at this place of a column that holds values of one type.
+    /// The value at `index` in a column whose values all have one type.
     func value<Value: FixedWidthInteger>(_ index: Int, as type: Value.Type = Value.self) -> Value {
         let offset = index &* MemoryLayout<Value>.size
         precondition(index >= 0 && offset &+ MemoryLayout<Value>.size <= count, "a place outside of the column")

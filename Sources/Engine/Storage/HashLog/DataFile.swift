@@ -20,7 +20,7 @@ enum Record {
 /// A record's header.
 struct RecordHeader {
     var checksum: UInt32
-    /// Logical time: the low half of the sequence. No clock is read, so replicas write the same.
+    /// Logical time: the low 32 bits of the sequence. No clock is read, so all replicas write the same value.
     var timestamp: UInt32
     var keyBytes: UInt32
     var valueBytes: UInt32
@@ -43,7 +43,7 @@ struct RecordHeader {
     }
 }
 
-/// An open data file. Immutable; what it holds grows only at its end, which its store knows.
+/// An open data file. The object is immutable; the file is append-only, and the store tracks its length.
 final class DataFile: Sendable {
     let number: UInt32
     /// Not above any sequence in the file, and less than 2^32 below the greatest.
@@ -75,7 +75,7 @@ final class DataFile: Sendable {
         return bytes
     }
 
-    /// Takes an open file for data file `number` of `store` after checking its header.
+    /// Wraps an open file after checking that its header names data file `number` of `store`.
     static func opened(_ file: any File, number: UInt32, store: UInt64) throws(StorageError) -> DataFile {
         let bytes = try disk { () throws(FileIOError) in try file.read(count: headerBytes, at: 0) }
         let fields = bytes.withUnsafeBytes { buffer -> (UInt64, UInt32, UInt32, UInt64, UInt64, UInt32)? in
@@ -131,7 +131,7 @@ final class DataFile: Sendable {
             UnsafeRawBufferPointer(rebasing: record[valueStart...]))
     }
 
-    /// True when the record that `slot` points to has this key. Reads the key alone, and trusts it by its hash.
+    /// True when the record of `slot` has this key. Reads only the key and verifies it against the slot's hash.
     func hasKey(_ key: UnsafeRawBufferPointer, _ slot: KeySlot) throws(StorageError) -> Bool {
         guard slot.keyBytes == UInt32(key.count) else { return false }
         if key.count == 0 { return true }
@@ -155,7 +155,7 @@ final class DataFile: Sendable {
 
 /// The checksum of records of one file.
 struct RecordChecksum: Sendable {
-    /// CRC of what all records of the file share.
+    /// The CRC of the store's and the file's numbers.
     private let seed: UInt32
 
     init(store: UInt64, file: UInt32) {

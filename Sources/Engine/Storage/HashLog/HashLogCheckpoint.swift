@@ -1,6 +1,6 @@
-// The one small file that says what counts: which data files there are, how many of their bytes are durable, and up to
-// which log entry they hold everything. It is replaced as a whole. What data files hold beyond it was never promised to
-// anybody, is cut when the store is opened, and comes again from the log.
+// The checkpoint lists the data files, their durable lengths and the last log entry that they cover. It is replaced
+// atomically. Bytes beyond these lengths were never reported as flushed: opening truncates them, and log replay
+// restores their content.
 import Base
 internal import CEngine
 internal import FileIO
@@ -19,7 +19,7 @@ struct HashLogCheckpoint: Hashable {
     var applied: LogPosition
     var lastSequence: UInt64
     var nextNumber: UInt32
-    /// By number.
+    /// Sorted by number.
     var files: [Entry]
 
     static let name = "CHECKPOINT"
@@ -86,12 +86,12 @@ struct HashLogCheckpoint: Hashable {
         }
     }
 
-    /// False when the store can't have come to this, whatever the checksum says.
+    /// False for a state that no store can reach, even if the checksum matches.
     private var isPlausible: Bool {
         guard lastSequence < StorageLimits.countMax, applied.index < StorageLimits.countMax else { return false }
         var previous: UInt32 = 0
         for file in files {
-            // A file that was begun for the next operation has its sequence already.
+            // A file created for the next operation already has that operation's sequence.
             guard previous < file.number, file.number < nextNumber, file.bytes <= UInt64(UInt32.max),
                 file.sequenceMax <= lastSequence + 1
             else { return false }

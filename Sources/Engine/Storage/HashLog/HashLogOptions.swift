@@ -1,8 +1,9 @@
-// The knobs of the hash log. Each has one reader; defaults are those that the benchmarks are run with.
+// The options of the hash log. The benchmarks run with the defaults.
 public import Memory
 
+/// The configuration of a ``HashLogStore``.
 public struct HashLogOptions: Sendable, Hashable {
-    /// A data file is sealed once it holds this many bytes; the batch that crosses the border still goes into it.
+    /// A data file is sealed once it holds this many bytes; the batch that crosses the limit still goes into it.
     public var fileBytes = 128 << 20
     /// Bytes collected in memory before they are written to the data file.
     public var writeBufferBytes = 256 << 10
@@ -12,15 +13,16 @@ public struct HashLogOptions: Sendable, Hashable {
     public var mergeDeadShare = 0.5
     /// Bytes of input that one call of ``HashLogStore/performMaintenance()`` merges.
     public var mergeStepBytes = 1 << 20
-    /// Where the index takes its memory.
+    /// The allocator of the index's memory.
     public var allocator = AllocatorKind.arena
-    /// Draws a new store's own number; give each real store another one.
+    /// The identifier of a new store. Give each production store a different one.
     public var seed: UInt64 = 0x5354_5241_5441
 
-    /// Offsets in a file are 32 bits; a batch may cross the border.
+    /// The largest `fileBytes`. File offsets have 32 bits, and the last batch may exceed the limit.
     public static let fileBytesMax = 1 << 30
-    /// Encoded bytes of one batch: with a full file still below 32 bits.
+    /// The largest encoded batch, in bytes. Added to a full file, it still fits into a 32-bit offset.
     public static let batchBytesMax = 1 << 30
 
+    /// Creates the default options.
     public init() {}
 }

@@ -4,8 +4,10 @@ internal import FileIO
 internal import Synchronization
 
 extension HashLogStore {
+    /// Always false: applying a batch may read keys from disk and write the buffer.
     public var appliesInMemory: Bool { false }
 
+    /// Applies one log entry atomically and returns the sequence of its first operation.
     public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
         try state.withLock { (state) throws(StorageError) -> UInt64 in
             if let failure = state.failure { throw failure }
@@ -30,7 +32,7 @@ extension HashLogStore {
         }
     }
 
-    /// Writes the buffer out when it is full, and makes a new active file when the old one is.
+    /// Writes the buffer out if it is full. Starts a new active file if the old one is full.
     private func makeRoom(_ state: inout State, firstSequence: UInt64) throws(StorageError) {
         if state.buffer.count >= options.writeBufferBytes { try drain(&state) }
         if let file = state.files[state.active] {
@@ -55,8 +57,7 @@ extension HashLogStore {
 
     static let lacksNumbers = "2^32 data files were made, which is all: copy what is there into a new store"
 
-    /// Writes the buffer to the active file; what stands there already is not touched, so it may be tried again after
-    /// a lack of space.
+    /// Writes the buffer to the active file. Earlier bytes are not touched, so a retry after a full disk is safe.
     func drain(_ state: inout State) throws(StorageError) {
         guard !state.buffer.isEmpty, let file = state.files[state.active] else { return }
         do throws(FileIOError) {
@@ -100,12 +101,12 @@ extension HashLogStore {
         return nil
     }
 
-    /// - Parameter offsets: of each operation's sequence from the first; nil: one after another.
+    /// - Parameter offsets: each operation's sequence minus `firstSequence`; nil if the sequences are consecutive.
     private func insert(
         _ bytes: UnsafeRawBufferPointer, _ known: [UInt64], firstSequence: UInt64, offsets: [UInt32]?,
         _ state: inout State
     ) throws(StorageError) {
-        // The table's memory is the last thing that can be missing; it is had before the first slot changes.
+        // This allocation is the last step that can fail, so it comes before the first slot changes.
         try state.index.reserve(known.count)
         var cursor = BatchCursor(bytes)
         let number = state.active

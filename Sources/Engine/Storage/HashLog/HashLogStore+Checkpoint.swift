@@ -1,9 +1,10 @@
-// Making things durable. The order is the whole point: data files, then their names, then the checkpoint that counts on
-// them; only then `flushed` moves, and only then files that the checkpoint no longer names are removed.
+// Makes applied entries durable. The order matters: sync the data files, sync the directory, replace the checkpoint,
+// advance `flushed`, and only then remove the files that the checkpoint no longer names.
 internal import FileIO
 internal import Synchronization
 
 extension HashLogStore {
+    /// Makes all applied entries durable and writes a checkpoint.
     public func flush() throws(StorageError) {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             if let failure = maintenance.failure { throw failure }
@@ -11,6 +12,7 @@ extension HashLogStore {
         }
     }
 
+    /// Checkpoints newly sealed files or runs one merge step; returns false if there was nothing to do.
     public func performMaintenance() throws(StorageError) -> Bool {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             let sealed = state.withLock { state in
@@ -28,6 +30,7 @@ extension HashLogStore {
         }
     }
 
+    /// Pauses or resumes merging. Checkpoints continue.
     public func putOffCompaction(_ isPutOff: Bool) {
         isMergePutOff.store(isPutOff, ordering: .relaxed)
     }
@@ -35,7 +38,7 @@ extension HashLogStore {
     /// A finished merge takes the place of its inputs with the next checkpoint.
     struct Replacement {
         var victims: [UInt32]
-        /// Nil when nothing was alive.
+        /// Nil if the merge kept no record.
         var output: UInt32?
     }
 
@@ -44,7 +47,7 @@ extension HashLogStore {
         var files: [FileState]
     }
 
-    /// Makes everything applied so far durable and says so.
+    /// Makes all applied entries durable and advances `flushed`.
     func checkpoint(_ maintenance: inout Maintenance, _ replacement: Replacement? = nil) throws(StorageError) {
         do throws(StorageError) {
             let snapshot = try state.withLock { (state) throws(StorageError) in
@@ -90,7 +93,7 @@ extension HashLogStore {
             files: files)
     }
 
-    /// A hint only saves time at the next boot, so its failure is nobody's.
+    /// Ignores errors, because a hint only speeds up the next open.
     private func writeHint(_ file: FileState) {
         let path = path(.hint(file.data.number))
         do throws(StorageError) {

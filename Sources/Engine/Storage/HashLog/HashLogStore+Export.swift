@@ -1,13 +1,11 @@
-// A second store beside the first, as of now: closed data files are linked, for they never change, and a checkpoint of
-// its own says that they are all there is. The active file is closed first, so that both stores can go on by
-// themselves.
+// Exports a copy of the store: hard links to the sealed data files, which never change, and a checkpoint that lists
+// them. The active file is sealed first, so that both stores can continue independently.
 internal import FileIO
 internal import Synchronization
 
 extension HashLogStore {
-    /// Makes `target` a store with the content of this moment. It appears whole or not at all, and is durable on
-    /// return.
-    /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` when there is something already.
+    /// Creates a copy of the current store at `target`. The copy appears atomically and is durable on return.
+    /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` if `target` exists.
     public func export(to target: String) throws(StorageError) -> StoreExport {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             if let failure = maintenance.failure { throw failure }
@@ -46,7 +44,7 @@ extension HashLogStore {
             try fileSystem.rename(temporary, to: target)
             try fileSystem.syncDirectory(fileSystem.directory(of: target))
         } catch {
-            // It counts for nothing under this name, and the next export clears it away.
+            // A leftover temporary folder is harmless; the next export to this target removes it.
             try? fileSystem.removeTree(temporary)
             throw .io(error)
         }
@@ -62,7 +60,7 @@ extension HashLogStore {
             }
             return
         }
-        // Begun since the active file was closed. Copied, since linked bytes would be shared with a store that grows.
+        // This file was created after the export began. It still grows, so it is copied instead of linked.
         let source = try fileSystem.open(directory + "/" + name, .read)
         let copy = try fileSystem.open(folder + "/" + name, .create)
         var position: UInt64 = 0

@@ -1,7 +1,6 @@
-// Merging: the live records of files that are mostly dead move into a new file, a bounded piece per call, and the index
-// follows piece by piece. The inputs stay on disk until a checkpoint names the output instead of them, so that a crash
-// at any time finds the one or the other. That checkpoint also covers everything applied, because what is dead was
-// judged by it.
+// A merge copies the live records of mostly dead files into a new file. Each call copies a bounded chunk and updates
+// the index. The inputs stay on disk until a checkpoint names the output instead, so recovery always finds one or the
+// other. That checkpoint also covers all applied entries, because they determined which records are dead.
 internal import FileIO
 internal import Synchronization
 
@@ -18,7 +17,7 @@ struct MergeJob: Sendable {
     var droppableSequence: UInt64
 }
 
-/// A record that found a new place.
+/// A record that was copied to the output.
 private struct MovedRecord {
     var hash: UInt64
     var from: UInt64
@@ -128,8 +127,7 @@ extension HashLogStore {
             victims: draft.victims, output: data, outputBytes: bytes, droppableSequence: draft.droppable)
     }
 
-    /// Copies what is alive in one piece of the input, then lets the index follow. Nothing of `job` changes on an
-    /// error.
+    /// Copies the live records of one input chunk, then updates the index. An error leaves `job` unchanged.
     private func copyPiece(_ job: inout MergeJob) throws(StorageError) {
         let victim = job.victims[job.current]
         guard let input = state.withLock({ $0.files[victim] }) else {

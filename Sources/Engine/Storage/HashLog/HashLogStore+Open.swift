@@ -7,7 +7,7 @@ internal import Memory
 extension HashLogStore {
     /// Opens or creates the store in `directory`.
     /// - Throws: ``StorageError/io(_:)`` with reason `locked` while another process has it open; corruption, missing
-    ///   files and foreign versions as their own cases.
+    ///   files and unsupported versions as their own cases.
     public static func open(
         directory: String, fileSystem: any FileSystem, options: HashLogOptions
     ) throws(StorageError) -> HashLogStore {
@@ -33,7 +33,7 @@ extension HashLogStore {
         let names = try disk { () throws(FileIOError) in try fileSystem.list(directory) }
         let present = names.compactMap { HashLogFile($0) }
         var checkpoint = try readCheckpoint(directory, fileSystem, options, present)
-        // Numbers of files that the checkpoint does not know are not used again: their records would check out.
+        // Never reuse the number of an orphaned file: its stale records would pass the checksum.
         for file in present where file.number < KeySlot.removed {
             checkpoint.nextNumber = max(checkpoint.nextNumber, file.number + 1)
         }
@@ -64,7 +64,7 @@ extension HashLogStore {
         _ directory: String, _ fileSystem: any FileSystem, _ options: HashLogOptions, _ present: [HashLogFile]
     ) throws(StorageError) -> HashLogCheckpoint {
         if let found = try HashLogCheckpoint.read(directory: directory, fileSystem: fileSystem) {
-            // A crashed process may have renamed it without making the name durable; from here on it counts.
+            // A crashed process may have renamed the checkpoint without syncing the directory.
             try disk { () throws(FileIOError) in try fileSystem.syncDirectory(directory) }
             return found
         }
@@ -136,7 +136,7 @@ extension HashLogStore {
         }) {}
     }
 
-    /// Takes one record into the index unless it knows a newer one. Deletes stay until ``settle(_:)``.
+    /// Adds a record to the index unless the index has a newer one. Deletes stay until `settle(_:)`.
     private static func note(
         _ key: UnsafeRawBufferPointer, valueBytes: UInt32, at offset: UInt32, timestamp: UInt32, _ number: UInt32,
         _ state: inout State

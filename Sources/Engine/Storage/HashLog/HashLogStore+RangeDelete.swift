@@ -1,10 +1,10 @@
-// Range deletes in an engine without order: the keys that a range covers are looked up by reading every key, and
-// deleted one by one. Exact, and as slow as a scan; what deletes ranges often wants the LSM engine.
+// The hash log has no key order, so a range delete reads every key and deletes the covered ones individually. This is
+// as slow as a scan; use the LSM engine if range deletes are frequent.
 
 /// A batch whose range deletes have become deletes of single keys.
 struct SingleKeyBatch {
     var batch = WriteBatch()
-    /// Of each operation, counted from the sequence of the batch's first: all deletes of one range share one.
+    /// Each operation's sequence, relative to the batch's first. All deletes of one range share a sequence.
     var sequences: [UInt32] = []
 }
 
@@ -17,7 +17,7 @@ extension HashLogStore {
         }
     }
 
-    /// - Throws: ``StorageError/invalidBatch(_:)`` when the deletes are more than one data file takes.
+    /// - Throws: ``StorageError/invalidBatch(_:)`` if the deletes do not fit into one data file.
     /// - Complexity: O(keys of the store), all of them read.
     func singleKeys(_ batch: WriteBatch, _ state: borrowing State) throws(StorageError) -> SingleKeyBatch {
         let ranges = batch.filter { $0.kind == .deleteRange }

@@ -1,5 +1,5 @@
-// Reading: the index says under the lock where a record is, the disk gives it without the lock. Files that a merge
-// removed meanwhile stay readable, because the reader holds them open.
+// A read looks up the record's location under the lock and reads the disk without the lock. A file that a merge removes
+// meanwhile stays readable, because the reader holds it open.
 internal import FileIO
 internal import Synchronization
 
@@ -12,10 +12,12 @@ private enum Place {
 }
 
 extension HashLogStore {
+    /// Returns the newest value of `key`, or nil if there is none.
     public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
         try key.withRawBytes { (key) throws(StorageError) in try get(key) }
     }
 
+    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
     public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
         let hash = keyHash(key)
         switch place(key, hash) {
@@ -57,6 +59,8 @@ extension HashLogStore {
         try data.read(slot) { found, value in compare(found, key) == 0 ? [UInt8](value) : nil }
     }
 
+    /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
+    /// - Complexity: O(n log n) for a store of n keys; reads every key.
     public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
         var (slots, view) = liveSlotsAndFiles()
         let keys = try view.sortedKeys(slots) { key in
@@ -67,6 +71,7 @@ extension HashLogStore {
         return found
     }
 
+    /// Returns a hash of all live keys and values in key order. Reads the whole store.
     public func stateHash() throws(StorageError) -> UInt64 {
         var (slots, view) = liveSlotsAndFiles()
         let keys = try view.sortedKeys(slots) { _ in true }
@@ -105,7 +110,7 @@ struct HashLogFiles: Sendable {
         bufferStart = state.bufferStart
     }
 
-    /// The keys that `isWanted`, ascending, with where their values are.
+    /// The keys that satisfy `isWanted`, ascending, with their slots.
     mutating func sortedKeys(
         _ slots: [KeySlot], where isWanted: ([UInt8]) -> Bool
     ) throws(StorageError) -> [(key: [UInt8], slot: KeySlot)] {
@@ -123,7 +128,7 @@ struct HashLogFiles: Sendable {
         slot.file == active && UInt64(slot.offset) >= bufferStart
     }
 
-    /// The key of a slot, proven by its hash. Cheap when slots are asked for in the order of their places.
+    /// The key of a slot, verified by its hash. Cheap when the caller visits slots in disk order.
     mutating func key(_ slot: KeySlot) throws(StorageError) -> [UInt8] {
         let count = Int(slot.keyBytes)
         let position = UInt64(slot.offset) + UInt64(Record.headerBytes)

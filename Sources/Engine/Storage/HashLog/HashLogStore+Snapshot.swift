@@ -1,8 +1,9 @@
-// A moment of the hash log: a copy of the slots and the files, which stay open and readable. Taking it copies 32 bytes
-// for each key under the store's lock; that is what a hash index costs.
+// A snapshot of the hash log is a copy of the index slots plus references that keep the files open.
 internal import Synchronization
 
 extension HashLogStore {
+    /// Returns a snapshot of the applied state.
+    /// - Complexity: copies 32 bytes per key under the store's lock.
     public func storeSnapshot() -> any StoreSnapshot {
         let (slots, files) = liveSlotsAndFiles()
         return HashLogSnapshot(slots: slots, files: files)

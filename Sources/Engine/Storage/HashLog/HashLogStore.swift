@@ -6,7 +6,7 @@ internal import FileIO
 internal import Memory
 internal import Synchronization
 
-/// See ``KeyValueStore`` for the contract.
+/// A ``KeyValueStore`` in the style of Bitcask: append-only data files and a hash index in memory.
 ///
 /// `scan` and `stateHash` read every key and sort: O(n log n), because a hash index has no order.
 /// Locks, in the order in which they may be taken: maintenance, state.
@@ -19,14 +19,14 @@ public final class HashLogStore: KeyValueStore {
     let maintenance: Mutex<Maintenance>
     let isMergePutOff = Atomic(false)
 
-    /// What the index and the accounting say; guarded as one.
+    /// The index and the file accounting, guarded by one lock.
     struct State: ~Copyable, Sendable {
         var index: KeyIndex
         /// Every file that the index may point to, by number.
         var files: [UInt32: FileState] = [:]
         /// The file being appended to; 0 when the next write makes one.
         var active: UInt32 = 0
-        /// Bytes of the active file that are not written yet, and where they belong.
+        /// Unwritten bytes of the active file, and their file offset.
         var buffer: [UInt8] = []
         var bufferStart: UInt64 = 0
         var nextNumber: UInt32
@@ -51,7 +51,7 @@ public final class HashLogStore: KeyValueStore {
         /// Bytes including those that still wait in the buffer.
         var bytes: UInt64
         var sequenceMax: UInt64
-        /// Of records that the index points to.
+        /// Bytes of the records that the index points to.
         var liveBytes: UInt64 = 0
         var tombstoneBytes: UInt64 = 0
         var isSealed = false
@@ -63,7 +63,7 @@ public final class HashLogStore: KeyValueStore {
         var syncedBytes: UInt64 = 0
     }
 
-    /// What the one maintaining thread owns.
+    /// The state of the thread that runs maintenance.
     struct Maintenance: ~Copyable, Sendable {
         var lock: any DirectoryLock
         var merge: MergeJob?
@@ -86,28 +86,32 @@ public final class HashLogStore: KeyValueStore {
         maintenance = Mutex(Maintenance(lock: lock))
     }
 
+    /// The newest applied log entry.
     public var applied: LogPosition { state.withLock { $0.applied } }
 
+    /// The newest log entry that the checkpoint covers.
     public var flushed: LogPosition { state.withLock { $0.flushed } }
 
+    /// The sequence of the newest applied operation, or 0 if there is none.
     public var lastSequence: UInt64 { state.withLock { $0.sequence } }
 
-    /// It has no debt that grows before ``needsBackpressure``.
+    /// Always returns 0: the hash log limits writers only through ``HashLogStore/needsBackpressure``.
     public func writeDelayNanoseconds(bytes: Int) -> UInt64 { 0 }
 
+    /// Whether at least ``HashLogOptions/sealedFilesMax`` sealed files wait for a checkpoint.
     public var needsBackpressure: Bool {
         state.withLock { state in
             state.files.values.count { $0.isSealed && !$0.isSettled && !$0.isDraft } >= options.sealedFilesMax
         }
     }
 
-    /// Live keys.
+    /// The number of live keys.
     public var count: Int { state.withLock { $0.index.count } }
 
     /// Bytes of memory that the index takes.
     public var indexBytes: Int { state.withLock { $0.index.memoryBytes } }
 
-    /// Data files, and the share of their bytes that is dead.
+    /// The number of data files, and the share of their bytes that is dead.
     public var occupancy: (files: Int, deadShare: Double) {
         state.withLock { state in
             let all = state.files.values.reduce(0) { $0 + $1.bytes }
@@ -116,7 +120,7 @@ public final class HashLogStore: KeyValueStore {
         }
     }
 
-    /// Readers that are still at work finish; everything that writes fails from here on.
+    /// Releases the directory lock without flushing. Running reads finish; later writes fail.
     public func close() {
         maintenance.withLock { maintenance in
             maintenance.failure = .readOnly("the store was closed")

@@ -5,7 +5,7 @@ import Base
 internal import CEngine
 internal import FileIO
 
-/// One record as a hint tells it.
+/// A hint's entry for one record.
 struct HintEntry {
     var timestamp: UInt32
     var valueBytes: UInt32
@@ -82,7 +82,7 @@ enum HintFile {
         }
     }
 
-    /// True when the entries are the records of a data file of so many bytes, one after another without a gap.
+    /// True when the entries cover a data file of `dataBytes` bytes in order and without a gap.
     private static func describes(_ entries: BufferReader, _ dataBytes: UInt64) -> Bool {
         var reader = entries
         var position = UInt64(DataFile.headerBytes)

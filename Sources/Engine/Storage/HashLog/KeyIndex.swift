@@ -1,17 +1,17 @@
-// The key directory of the hash log: where on disk the newest version of each key is. Open addressing with linear
-// probing in raw memory; it grows while it works, a bounded number of slots per call, so that no write waits for a
-// whole rehash. It knows hashes and places, never keys: whoever asks compares the key on disk.
+// The key directory of the hash log maps each key to the disk location of its newest version. It uses open addressing
+// with linear probing in raw memory. It rehashes incrementally, so that no write waits for a whole rehash. It stores
+// hashes, not keys: the caller compares the key on disk.
 internal import Memory
 
 /// Where a record is. 32 bytes, two to a cache line.
 struct KeySlot {
     var hash: UInt64
     var sequence: UInt64
-    /// Data file; ``empty`` and ``removed`` are no files.
+    /// The data file's number, or one of the markers `empty` and `removed`.
     var file: UInt32
     var offset: UInt32
     var keyBytes: UInt32
-    /// ``Record/tombstone`` for a delete, which the index holds only while a store is opened.
+    /// `Record.tombstone` for a delete. The index holds deletes only during recovery.
     var valueBytes: UInt32
 
     static let empty: UInt32 = 0
@@ -94,7 +94,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     /// Slots moved per step.
     static let moveSlots = 64
-    /// Slots cleared per step: a table of twice the size is ready as soon as an old one would be moved.
+    /// Slots cleared per step: clearing a table of twice the size takes no longer than moving the old one.
     static let clearSlots = 256
     static let capacityMin = 1024
 
@@ -115,10 +115,10 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         (table.capacity + (old?.capacity ?? 0) + (next?.capacity ?? 0)) * KeySlot.bytes
     }
 
-    /// Makes sure that `added` more keys fit, doing a bounded piece of growing for each.
+    /// Makes room for `added` more keys, with one bounded rehash step per key.
     mutating func reserve(_ added: Int) throws(StorageError) {
         for _ in 0..<added { try advance() }
-        // Only a batch that is large beside the whole table comes to this.
+        // This loop runs only for a batch that is large relative to the table.
         while (max(table.used, count) + added) * 4 > table.capacity * 3 { try advance(force: true) }
     }
 
@@ -134,7 +134,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
                 moved = 0
             }
         } else if force || table.used * 2 > table.capacity {
-            // Mostly removed slots: the same size again sheds them.
+            // If most used slots are removed ones, a rehash at the same size frees enough.
             let capacity = force || count * 4 > table.capacity ? table.capacity * 2 : table.capacity
             next = try SlotTable(capacity: capacity, source: source)
         }

@@ -1,5 +1,5 @@
-// Walks the records of a data file front to back through a window of memory, checking each. It reports and decides
-// nothing; where the file ends is its caller's knowledge.
+// Reads and verifies the records of a data file in order, through a buffer. The caller supplies the file's end and
+// decides how to handle damage.
 internal import FileIO
 
 struct RecordScanner {
@@ -42,7 +42,7 @@ struct RecordScanner {
         return true
     }
 
-    /// Moves on by a byte, for who looks for the next good record behind damage; false at the end.
+    /// Skips one byte, to search for the next valid record after damage. Returns false at the end.
     mutating func advanceOneByte() -> Bool {
         position += 1
         return position < end

@@ -1,24 +1,22 @@
-// Files that another node sent, before they become this node's store: their checksums say that they are what was sent,
-// not that anything can be read from them. They are opened in a folder of links, so that opening, which writes, changes
-// none of them.
+// Transfer checksums prove that files arrived unchanged, not that they form a readable store. This check opens them as
+// a store. Opening writes to the folder, so it uses a scratch folder of hard links.
 public import FileIO
 
-/// The check of received files.
+/// Validates files from another node before they become this node's store.
 public enum ReceivedStore {
     /// Memory for memtables and cached blocks while a store is only read once, in bytes.
     private static let memoryBytes = 4 << 20
 
-    /// The sequence that a received store may end at: as much as a node applies in a thousand years is left.
+    /// The highest sequence that a received store may have. The rest of the range lasts a thousand years.
     public static let sequenceMax: UInt64 = 1 << 55
 
     /// Opens the files as a store, reads every entry, and removes the folder of links again.
     ///
-    /// - Parameters:
-    ///   - names: the files, in `folder`.
-    ///   - scratch: a folder on the same file system; what is there is removed.
-    ///   - body: looks at the open store.
-    /// - Throws: corruption, missing files, foreign versions and a used-up store as their own cases;
-    ///   ``StorageError/io(_:)`` when this node's disk fails; what `body` throws.
+    /// `names` lists the files in `folder`. `scratch` is a folder on the same file system; its content is removed.
+    /// `body` inspects the open store.
+    ///
+    /// - Throws: corruption, missing files, unsupported versions and an exhausted store as their own cases;
+    ///   ``StorageError/io(_:)`` if this node's disk fails; any error of `body`.
     /// - Complexity: O(bytes); the hash log's index and a few MiB in memory.
     public static func check(
         _ names: [String], in folder: String, scratch: String, kind: StorageEngineKind, fileSystem: any FileSystem,
@@ -41,7 +39,7 @@ public enum ReceivedStore {
         try body(store)
     }
 
-    /// A hash log finds its keys by hints; its records are read one by one.
+    /// Verifies every record, because opening a hash log may read only its hints.
     private static func scan(_ folder: String, _ fileSystem: any FileSystem) throws(StorageError) {
         for report in try StorageInspection.verify(folder, fileSystem: fileSystem) {
             if let fault = report.fault { throw .corruption(path: report.path, position: 0, detail: fault) }

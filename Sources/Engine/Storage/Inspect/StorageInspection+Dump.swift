@@ -1,5 +1,4 @@
-// Single files as tables for people: tables, manifests and data files of the hash log. A damaged file is shown up to
-// the damage.
+// Human-readable dumps of tables, manifests and hash log data files. A damaged file is shown up to the damage.
 public import FileIO
 
 extension StorageInspection {

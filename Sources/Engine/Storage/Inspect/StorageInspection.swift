@@ -1,24 +1,28 @@
-// What the tools see of stores that nobody has open: which folders are stores, whether every byte of their files is
-// what was written, and what single files hold, as tables for people. It reads only; nothing here may change a file.
+// Offline inspection of stores for the tools. Nothing here may change a file.
 internal import CEngine
 public import FileIO
 
-/// What a check of one file found.
+/// The result of verifying one file.
 public struct FileReport: Sendable, Hashable {
+    /// The file's path.
     public var path: String
-    /// Table, manifest, data file, log and so on.
+    /// The kind of file, such as table, manifest or data file.
     public var role: String
+    /// The file's size in bytes.
     public var bytes: UInt64
-    /// Records, entries or edits in it.
+    /// The number of records or entries in the file; for a manifest or checkpoint, the number of files it lists.
     public var entries: UInt64
-    /// What is wrong; nil when nothing is.
+    /// A description of the damage, or nil if the file is intact.
     public var fault: String?
 }
 
-/// The content of one file, for people.
+/// The content of one file as a human-readable table.
 public struct StorageDump: Sendable {
+    /// Properties of the whole file.
     public var header: [(name: String, value: String)] = []
+    /// The column titles.
     public var columns: [String]
+    /// The rows, each with one value per column.
     public var rows: [[String]] = []
     /// Rows that were left out because of the limit.
     public var omitted = 0
@@ -34,8 +38,9 @@ public struct StorageDump: Sendable {
     }
 }
 
+/// Identifies, verifies and dumps the files of stores that no process has open.
 public enum StorageInspection {
-    /// Folders below the given one are looked at this deep.
+    /// The maximum depth of the search through subfolders.
     private static let depthMax = 6
 
     /// The engine that wrote a folder; nil when it is no store.
@@ -58,7 +63,7 @@ public enum StorageInspection {
         _ directory: String, _ fileSystem: any FileSystem, depth: Int
     ) throws(StorageError) -> [FileReport] {
         let names = try disk { () throws(FileIOError) in try fileSystem.list(directory) }
-        // A lock that is held says that the files change while they are read.
+        // Fails if the store is open: its files could change while they are read.
         let lock = try names.contains("LOCK") ? disk { () throws(FileIOError) in try fileSystem.lock(directory) } : nil
         defer { lock?.release() }
         var reports: [FileReport] = []

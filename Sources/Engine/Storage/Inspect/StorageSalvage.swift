@@ -1,20 +1,21 @@
-// Saves what can be read of a damaged store into a new one. It reads the damaged folder and never writes there; what it
-// can't read it names. The result holds what was found, which may be less than what was acknowledged: a node of a
-// cluster does better to start empty and catch up from its peers.
+// A salvage never writes to the damaged folder, and it reports each part that it can't read. The result may lack
+// acknowledged writes, so a cluster node should rather start empty and catch up from its peers.
 public import FileIO
 internal import SegmentedLog
 
-/// What a salvage found.
+/// The result of a salvage.
 public struct SalvageReport: Sendable {
+    /// The engine of both the damaged and the new store.
     public var engine: StorageEngineKind
     /// Live keys in the new store.
     public var keys = 0
     /// Versions that were read, older ones included.
     public var entries: UInt64 = 0
-    /// What could not be read.
+    /// A description of each part that could not be read.
     public var losses: [String] = []
 }
 
+/// Copies the readable content of a damaged store into a new store.
 public enum StorageSalvage {
     /// Operations in a batch of the new store.
     private static let batchOperations = 1000
@@ -22,7 +23,7 @@ public enum StorageSalvage {
     /// Copies every readable key of the store in `directory`, with its log when it has one of its own, into a new store
     /// of the same kind in `destination`, which must not exist or be empty.
     ///
-    /// Memory: all keys, of values one batch.
+    /// Holds all keys and one batch of values in memory.
     public static func salvage(
         _ directory: String, to destination: String, fileSystem: any FileSystem, options: StoreOptions = StoreOptions(),
         logSegmentBytes: Int = StandaloneOptions().logSegmentBytes
@@ -106,7 +107,7 @@ public enum StorageSalvage {
             while store.needsBackpressure { if try !store.performMaintenance() { break } }
         }
 
-        /// Leaves the store at the log position of the old one, where there is a log that is not the store's own.
+        /// Flushes and closes the new store. If its log is external, first advances it to the old store's position.
         func finish(at applied: LogPosition) throws(StorageError) {
             try push()
             guard let store else { return }

@@ -2,8 +2,10 @@
 internal import Synchronization
 
 extension LSMStore {
+    /// Always true: applying a batch only changes memtables.
     public var appliesInMemory: Bool { true }
 
+    /// Applies one log entry to the memtable and returns the sequence of its first operation.
     public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
         try writer.withLock { (writer) throws(StorageError) -> UInt64 in
             if let failure = writer.failure { throw failure }
@@ -47,7 +49,7 @@ extension LSMStore {
         precondition(inserted == batch.count, "a batch holds as many operations as it counts")
     }
 
-    /// The range's first key is deleted as such too, so that no memtable or table has range deletes and no entries.
+    /// Also inserts a point delete of the first key, so that a memtable or table with range deletes is never empty.
     private func insertRange(_ operation: BatchOperation, into memtable: MemTable, sequence: UInt64) -> Bool {
         guard compare(operation.key, operation.value) < 0 else { return true }
         memtable.deletes.add(

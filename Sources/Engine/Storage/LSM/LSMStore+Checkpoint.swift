@@ -1,20 +1,19 @@
-// A second store beside the first, as of now, for the price of some hard links; and the check of everything on disk
-// against what was once written. Neither stops readers or writers.
+// Checkpoints (copies of the store made of hard links) and verification of all tables. Neither blocks readers or
+// writers.
 internal import CEngine
 internal import FileIO
 internal import Synchronization
 
 extension LSMStore {
-    /// Makes `target` a store with the content of this moment. It appears whole or not at all, and is durable on
-    /// return.
+    /// Creates a copy of the current store at `target`. The copy appears atomically and is durable on return.
     /// - Parameter target: a folder on the same file system that does not exist yet.
     /// - Returns: the newest log position that it covers.
-    /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` when there is something already.
+    /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` if `target` exists.
     public func checkpoint(to target: String) throws(StorageError) -> LogPosition {
         try export(to: target).position
     }
 
-    /// As ``checkpoint(to:)``.
+    /// Creates a copy like ``LSMStore/checkpoint(to:)`` and also returns the tables' sizes and checksums.
     public func export(to target: String) throws(StorageError) -> StoreExport {
         try flush()
         return try maintenance.withLock { (maintenance) throws(StorageError) in
@@ -34,7 +33,7 @@ extension LSMStore {
                     try fileSystem.syncDirectory(fileSystem.directory(of: target))
                 }
             } catch {
-                // It counts for nothing under this name, and the next checkpoint clears it away.
+                // A leftover temporary folder is harmless; the next checkpoint to this target removes it.
                 try? fileSystem.removeTree(temporary)
                 throw error
             }
@@ -83,11 +82,13 @@ extension LSMStore {
     }
 }
 
-/// What ``LSMStore/verify()`` went through.
+/// Totals of the tables that ``LSMStore/verify()`` checked.
 public struct StoreSummary: Hashable, Sendable {
+    /// The number of tables.
     public var tables = 0
+    /// The total size of the table files in bytes.
     public var bytes: UInt64 = 0
-    /// Versions, deletes included.
+    /// The number of key versions, including deletes.
     public var entries: UInt64 = 0
 }
 

@@ -1,10 +1,11 @@
-// Background work beyond flushing: compactions, one bounded piece per call, published in the same order as a flush. Old
-// files go only after the manifest no longer names them; readers keep theirs open. An error other than a full disk
-// makes the store read-only.
+// Compactions run one bounded step per call and are published in the same order as a flush. Input files are removed
+// only after the manifest no longer names them; readers keep theirs open. An error other than a full disk makes the
+// store read-only.
 internal import FileIO
 internal import Synchronization
 
 extension LSMStore {
+    /// Flushes one sealed memtable or runs one compaction step; returns false if there is nothing to do now.
     public func performMaintenance() throws(StorageError) -> Bool {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             superVersions.reclaim()
@@ -32,6 +33,9 @@ extension LSMStore {
         }
     }
 
+    /// Postpones or resumes compaction.
+    ///
+    /// Compaction still runs if its debt throttles writers or level 0 reaches twice ``LSMOptions/level0Trigger``.
     public func putOffCompaction(_ isPutOff: Bool) {
         isCompactionPutOff.store(isPutOff, ordering: .relaxed)
     }
@@ -43,12 +47,12 @@ extension LSMStore {
             && delayPerByte.load(ordering: .relaxed) == 0
     }
 
-    /// Level 0 may grow to so many times the tables that make a compaction due.
+    /// While compaction is postponed, level 0 may grow to this multiple of `level0Trigger`.
     private static var putOffFactor: Int { 2 }
 
-    /// Rewrites everything between two keys into the deepest level it reaches: one version per key that anybody can
-    /// see.
-    /// - Parameter to: excluded; nil: to the end.
+    /// Flushes, then compacts a key range down to the deepest level, dropping versions that no reader can see.
+    ///
+    /// The range includes `from` and excludes `to`; nil means no end.
     public func compact(from: [UInt8] = [], to: [UInt8]? = nil) throws(StorageError) {
         try flush()
         for level in 0..<Version.levelCount - 1 {

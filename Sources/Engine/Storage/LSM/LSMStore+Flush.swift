@@ -1,10 +1,11 @@
-// Writing memtables out. The order is the whole point, each step durable before the next: table file, its name, the
-// manifest edit; only then readers see the new version, and only then `flushed` moves. A step that fails leaves the
-// memtable in place; one that leaves the manifest in doubt makes the store read-only.
+// Flushes memtables. Each step is durable before the next: the table file, its directory entry, the manifest edit. Then
+// readers see the new version, and then `flushed` advances. A failed step leaves the memtable in place. A failed sync,
+// or a manifest error other than a full disk, makes the store read-only.
 internal import FileIO
 internal import Synchronization
 
 extension LSMStore {
+    /// Writes all applied entries to tables; they are durable on return.
     public func flush() throws(StorageError) {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             if let failure = maintenance.failure { throw failure }
@@ -13,7 +14,7 @@ extension LSMStore {
                 return SealedMemTable(
                     table: writer.active, applied: writer.applied, lastSequence: writer.sequence)
             }
-            // What is sealed from here on is newer than `reached` and not this call's business.
+            // Memtables sealed later are newer than `reached`; this call leaves them to maintenance.
             while let oldest = currentSuperVersion().sealed.first, oldest.lastSequence <= reached.lastSequence {
                 try writeOut(oldest, &maintenance)
             }
@@ -57,7 +58,7 @@ extension LSMStore {
         return edit
     }
 
-    /// Writes what of a memtable anybody can still see into a new table, synced together with its name.
+    /// Writes a memtable's visible versions into a new table, then syncs the file and the directory.
     private func makeTable(_ sealed: SealedMemTable, number: UInt64, store: UInt64) throws(StorageError) -> Table {
         let space = TableSpace(
             directory: directory, fileSystem: fileSystem, options: options, store: store, cache: cache)
@@ -109,7 +110,7 @@ extension LSMStore {
             }
         } catch {
             if error.isOnlyLackOfSpace {
-                // Nothing was synced, so a new manifest can say what holds once there is space again.
+                // No sync failed, so a new manifest can record the state once there is space again.
                 maintenance.manifestIsSuspect = true
                 maintenance.orphans += tables.map { $0.metadata.number }
             } else {
@@ -122,7 +123,7 @@ extension LSMStore {
         superVersions.reclaim()
     }
 
-    /// Writes the state into a new manifest and makes it the one that counts.
+    /// Writes the state into a new manifest and points CURRENT to it.
     private func startManifest(
         _ state: inout ManifestState, _ maintenance: inout Maintenance
     ) throws(StorageError) {

@@ -1,5 +1,5 @@
-// Reads of many keys at once: the blocks that are not in memory are asked of the disk together, so that a device and a
-// backend with depth work on all of them at the same time. What comes back is what as many single reads would give.
+// Reads many keys at once. Uncached blocks are requested in one batch, so that the device and the I/O backend can read
+// them in parallel. The results equal those of single reads.
 internal import FileIO
 
 extension LSMStore {
@@ -22,11 +22,11 @@ extension LSMStore {
         return values
     }
 
-    /// Blocks of one batch: what most devices take at a time, and half a megabyte of memory.
+    /// Blocks per I/O batch: the queue depth of most devices, and half a megabyte of memory.
     private static var groupMax: Int { 128 }
 
-    /// Brings the first block that each key has to look into into the cache. A key whose filter misled needs another
-    /// one and reads it alone; so does one whose block could not be read here, and gets the error then.
+    /// Prefetches each key's first candidate block into the cache. After a filter's false positive or a failed block
+    /// read, the key's own lookup reads the block that it needs and reports any error.
     private func fetch(_ keys: ArraySlice<[UInt8]>, _ view: SuperVersion, sequence: UInt64) throws(StorageError) {
         var reads: [BlockRead] = []
         for key in keys {
@@ -65,8 +65,7 @@ struct BlockRead {
 }
 
 extension Version {
-    /// The block that a search for `key` looks into first; nil when it is in the cache, or when no filter knows the
-    /// key.
+    /// The first block that a search for `key` reads; nil if it is cached or all filters exclude the key.
     func missingBlock(_ key: UnsafeRawBufferPointer, hash: UInt64) throws(StorageError) -> BlockRead? {
         for table in levels[0] where table.metadata.covers(key) && table.mayContain(hash) {
             return try table.missingBlock(key)

@@ -1,13 +1,12 @@
-// Opening a store: lock the folder, find the manifest that counts, open its tables, remove what an interrupted run left
-// behind, and start a new manifest. It must never remove a file before it knows from a good manifest that it is
-// garbage.
+// Opening a store: lock the folder, read the current manifest, open its tables, start a new manifest, and remove
+// leftover files. It must never remove a file before a valid manifest shows that the file is garbage.
 public import FileIO
 internal import Memory
 
 extension LSMStore {
     /// Opens or creates the store in `directory`.
     /// - Throws: ``StorageError/io(_:)`` with reason `locked` while another process has it open; corruption, missing
-    ///   files and foreign versions as their own cases. Nothing is changed then.
+    ///   files and unsupported versions as their own cases. Nothing is changed then.
     public static func open(
         directory: String, fileSystem: any FileSystem, options: LSMOptions
     ) throws(StorageError) -> LSMStore {
@@ -82,7 +81,7 @@ extension LSMStore {
         let path = directory + "/" + StoreFile.manifest(number).name
         guard files.contains(.manifest(number)) else { throw .missingFile(path: path) }
         let bytes = try disk { () throws(FileIOError) -> [UInt8] in
-            // A crashed process may have left records in the page cache only: make durable what is about to count.
+            // A crashed process may have left records only in the page cache. Sync them before relying on them.
             let file = try fileSystem.open(path, .readWrite)
             try file.sync()
             return try file.read(count: Int(try file.size()), at: 0)

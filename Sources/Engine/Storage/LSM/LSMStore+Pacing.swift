@@ -1,48 +1,49 @@
-// How fast writers may go. The delay grows smoothly with what compaction is behind, so that writers slow down early and
-// seldom stop. Recomputed whenever the set of files changes; reading it costs one load.
+// Throttles writers. The delay grows smoothly with the compaction debt, so that writers slow down early and rarely
+// stall. It is recomputed whenever the set of files changes; reading it takes no lock.
 internal import Glibc
 internal import Synchronization
 
 extension LSMStore {
-    /// True when memory or files pile up faster than they are worked off: the owner should hold its writers back until
-    /// maintenance has caught up.
+    /// Whether sealed memtables or level 0 tables have reached their limit.
+    ///
+    /// The owner should block its writers until maintenance has caught up.
     public var needsBackpressure: Bool {
         sealedCount.load(ordering: .relaxed) >= options.sealedMemtablesMax
             || level0Count.load(ordering: .relaxed) >= options.level0Stop
     }
 
-    /// How long the owner should wait after applying a batch of this many bytes; 0 as long as compaction keeps up.
+    /// Returns how long to wait after applying a batch of `bytes` bytes; 0 while flushes and compactions keep up.
     public func writeDelayNanoseconds(bytes: Int) -> UInt64 {
         var rate = delayPerByte.load(ordering: .relaxed)
         if sealedCount.load(ordering: .relaxed) > 0 { rate = max(rate, overlapDelayPerByte.load(ordering: .relaxed)) }
         return rate == 0 ? 0 : UInt64(max(0, bytes)) &* rate >> Self.delayFraction
     }
 
-    /// Lets the next memtable grow by a sixteenth of what of the sealed one is written out, so that two full ones
-    /// never stand side by side as long as the disk keeps up: memory stays near that of one. Writers below a sixteenth
-    /// of the disk's rate never notice.
+    /// While a sealed memtable is being flushed, the active one may grow by 1/16 of the bytes flushed so far. At most
+    /// one full memtable is in memory as long as the disk keeps up. Writers below 1/16 of the disk's rate are not
+    /// delayed.
     /// - Parameter filled: bytes in the active memtable.
     func paceOverlap(filled: Int) {
         let allowed = options.memtableBytes / Self.overlapStart + writtenOut.load(ordering: .relaxed) / Self.overlap
         let excess = max(0, filled - allowed)
-        // 1 ns a byte for each 4 KiB too many: it settles where writers have the rate that is allowed.
+        // 1 ns per byte for each 4 KiB of excess. This feedback converges on the allowed write rate.
         let perByte = min(UInt64(excess >> 12) << Self.delayFraction, Self.overlapDelayMax << Self.delayFraction)
         overlapDelayPerByte.store(perByte, ordering: .relaxed)
     }
 
     private static var overlap: Int { 16 }
-    /// The part of a memtable that is free before anything is written out: the background thread is not always idle.
+    /// Writers may fill 1/64 of a memtable before the flush starts, because the background thread may be busy.
     private static var overlapStart: Int { 64 }
     /// Nanoseconds a byte: 2 MB/s, as under the greatest compaction debt.
     private static var overlapDelayMax: UInt64 { 512 }
 
-    /// Bytes that lie above the level where they belong.
+    /// The bytes that wait for compaction: all of level 0 plus each intermediate level's excess over its target.
     public var compactionDebtBytes: UInt64 {
         let version = currentSuperVersion().version
         return LevelTargets(version, options: options).debt(of: version)
     }
 
-    /// Binary places of ``delayPerByte``.
+    /// The number of fractional bits in `delayPerByte`.
     private static var delayFraction: UInt64 { 10 }
 
     func updatePacing(_ view: SuperVersion) {

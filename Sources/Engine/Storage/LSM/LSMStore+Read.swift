@@ -2,10 +2,12 @@
 // reading.
 
 extension LSMStore {
+    /// Returns the newest value of `key`, or nil if there is none.
     public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
         try key.withRawBytes { (key) throws(StorageError) in try get(key) }
     }
 
+    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
     public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
         let reader = superVersions.enter()
         defer { superVersions.leave(reader) }
@@ -13,11 +15,10 @@ extension LSMStore {
         return try reader.borrow { (view) throws(StorageError) in try view.find(key, sequence: sequence) }
     }
 
-    /// Shows the newest value of a key without making an array of it: `body` runs once, with bytes that are valid until
-    /// it returns, or not at all.
+    /// Calls `body` with the newest value of `key`, if there is one. A value in a memtable is not copied.
     ///
-    /// The point read for those who only look or copy to a place of their own. `body` should be short: old memtables
-    /// and files wait for it.
+    /// The bytes are valid until `body` returns. Keep `body` short: old memtables and files can't be freed while it
+    /// runs.
     /// - Returns: whether the key has a value.
     public func withValue(
         of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
@@ -39,17 +40,18 @@ extension LSMStore {
         }
     }
 
-    /// Pins the present: see ``Snapshot``.
+    /// Returns a ``Snapshot`` of the current state.
     public func snapshot() -> Snapshot {
         snapshots.take { lastSequence }
     }
 
-    /// Stands nowhere until it is told to seek.
+    /// Returns an iterator, which is invalid until its first seek.
     public func makeIterator(_ options: IteratorOptions = IteratorOptions()) -> StoreIterator {
         let view = currentSuperVersion()
         return StoreIterator(view, sequence: options.snapshot?.sequence ?? lastSequence, options: options)
     }
 
+    /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
     public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
         var entries = makeIterator(IteratorOptions(lower: from, upper: to))
         var found: [KeyValue] = []
@@ -62,6 +64,7 @@ extension LSMStore {
         return found
     }
 
+    /// Returns a hash of all live keys and values in key order. Reads the whole store.
     public func stateHash() throws(StorageError) -> UInt64 {
         var entries = makeIterator()
         var hash: UInt64 = 0

@@ -1,6 +1,7 @@
-// A moment of the LSM store: a snapshot keeps the versions that it sees, so it costs the writers nothing.
+// A store snapshot of the LSM engine only retains the versions that it sees, so it does not delay writers.
 
 extension LSMStore {
+    /// Returns a snapshot of the applied state without copying data.
     public func storeSnapshot() -> any StoreSnapshot {
         LSMStoreSnapshot(store: self, snapshot: snapshot())
     }

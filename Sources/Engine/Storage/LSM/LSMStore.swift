@@ -1,21 +1,20 @@
-// The log-structured merge tree behind KeyValueStore, without a log of its own: the Raft log that feeds it is the
-// write-ahead log, and each flush records in the manifest how far of it the tables now hold. It starts no threads: the
-// caller's threads apply, read and do maintenance. It must never call anything flushed that the manifest does not
-// cover.
+// The LSM store has no log of its own: the Raft log is its write-ahead log, and each flush records in the manifest the
+// last log entry that the tables cover. `flushed` must never exceed that position. The store starts no threads: the
+// caller's threads apply, read and run maintenance.
 internal import FileIO
 internal import Memory
 internal import Synchronization
 
-/// See ``KeyValueStore`` for the contract.
+/// A ``KeyValueStore`` built on a log-structured merge tree with leveled compaction.
 ///
 /// ```swift
 /// let store = try LSMStore.open(directory: "data/kv", fileSystem: fileSystem, options: LSMOptions())
 /// for entry in log[(store.flushed.index + 1)...] { try store.apply(entry.batch, at: entry.position) }
 /// ```
 ///
-/// A full disk is an error of the call that met it and of nothing else: what was applied stays readable and in memory,
-/// and once there is space the same call works and a paused compaction begins again, by themselves. Any other error of
-/// a write, and every error of a sync, a lack of space included, makes the store read-only until it is opened again.
+/// A full disk fails only the current call. Applied entries stay readable in memory. Once there is space, a retry
+/// succeeds and a paused compaction resumes by itself. Any other error of a compaction or a manifest write makes the
+/// store read-only until it is reopened. So does a failed sync, even for lack of space.
 ///
 /// Locks, in the order in which they may be taken: maintenance, writer, superVersions and positions (both leaves).
 /// Point reads take none: see SuperVersions.
@@ -34,16 +33,16 @@ public final class LSMStore: KeyValueStore {
     let sealedCount = Atomic<Int>(0)
     let level0Count = Atomic<Int>(0)
     let isCompactionPutOff = Atomic(false)
-    /// Bytes of the hash index of the memtable that was sealed last: what the active one's is reckoned with.
+    /// The hash index size of the last sealed memtable, used as an estimate for the active one.
     let memtableIndexBytes = Atomic<Int>(0)
-    /// Nanoseconds of delay per byte written, with 10 binary places.
+    /// Nanoseconds of delay per byte written, with 10 fractional bits.
     let delayPerByte = Atomic<UInt64>(0)
     /// The same, for writers that fill the next memtable faster than the last one is written out.
     let overlapDelayPerByte = Atomic<UInt64>(0)
-    /// Bytes of the memtable being written out that are in its table already.
+    /// Bytes that the running flush has written to its table.
     let writtenOut = Atomic<Int>(0)
 
-    /// What the one applying thread owns.
+    /// The state of the thread that applies.
     struct Writer: Sendable {
         var active: MemTable
         var sequence: UInt64
@@ -54,7 +53,7 @@ public final class LSMStore: KeyValueStore {
         var failure: StorageError?
     }
 
-    /// What the one maintaining thread owns.
+    /// The state of the thread that runs maintenance.
     struct Maintenance: ~Copyable, Sendable {
         var manifest: Manifest
         var state: ManifestState
@@ -101,16 +100,19 @@ public final class LSMStore: KeyValueStore {
         updatePacing(currentSuperVersion())
     }
 
+    /// The newest applied log entry.
     public var applied: LogPosition { positions.withLock { $0.applied } }
 
+    /// The newest log entry that the tables and the manifest cover.
     public var flushed: LogPosition { positions.withLock { $0.flushed } }
 
+    /// The sequence of the newest applied operation, or 0 if there is none.
     public var lastSequence: UInt64 { visibleSequence.load(ordering: .acquiring) }
 
-    /// Tables on disk.
+    /// The number of tables on disk.
     public var tableCount: Int { currentSuperVersion().version.tableCount }
 
-    /// Readers that are still at work finish; everything that writes fails from here on.
+    /// Releases the directory lock without flushing. Running reads finish; later writes fail.
     public func close() {
         maintenance.withLock { state in
             state.failure = .readOnly("the store was closed")
@@ -120,7 +122,7 @@ public final class LSMStore: KeyValueStore {
         writer.withLock { $0.failure = .readOnly("the store was closed") }
     }
 
-    /// The view to read from, for iterators and other long work. Take it before ``lastSequence``.
+    /// Retains the super version for iterators and other long reads. Call it before reading `lastSequence`.
     func currentSuperVersion() -> SuperVersion {
         superVersions.retained()
     }
@@ -133,7 +135,7 @@ public final class LSMStore: KeyValueStore {
         }
     }
 
-    /// Makes an applied batch visible: readers' sequence first, so that whoever sees the position sees the data.
+    /// Makes a batch visible. The sequence comes first, so that a thread that sees the position also sees the data.
     func publishApplied(_ position: LogPosition, sequence: UInt64) {
         visibleSequence.store(sequence, ordering: .releasing)
         positions.withLock { $0.applied = position }

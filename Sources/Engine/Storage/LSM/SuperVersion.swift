@@ -31,7 +31,7 @@ final class SuperVersion: @unchecked Sendable {
         SuperVersion(active: active, sealed: sealed, version: version)
     }
 
-    /// Of all sources that have any.
+    /// The range deletes of all memtables and tables.
     var rangeDeletes: [RangeTombstones] {
         var found = version.rangeDeletes
         if let own = active.deletes.fragments { found.append(own) }
@@ -81,7 +81,7 @@ final class SuperVersion: @unchecked Sendable {
         return nil
     }
 
-    /// Shows the value instead of copying it.
+    /// Passes the value to `body`. A value in a memtable is not copied.
     /// - Returns: false when the key has none; `body` did not run then.
     func withValue(
         of key: UnsafeRawBufferPointer, sequence: UInt64, _ body: (UnsafeRawBufferPointer) -> Void

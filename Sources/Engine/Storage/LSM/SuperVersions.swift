@@ -1,15 +1,13 @@
-// The super version that counts, and who is reading from which: short reads mark a slot instead of counting references,
-// because counters that all cores write are what point reads would spend their time on. A replaced super version is
-// freed once every reader that may have it has left (Fraser, "Practical lock-freedom", 2004, epochs; here one slot for
-// each reader that is inside). It must never free a super version while a slot holds an epoch from before the super
-// version was replaced.
+// Holds the current super version and frees old ones by epoch-based reclamation (Fraser, "Practical lock-freedom",
+// 2004). Each active reader stores its epoch in a slot of its own, because a shared reference count would dominate the
+// cost of point reads. A super version must never be freed while a slot holds an epoch from before its replacement.
 internal import CEngine
 internal import Synchronization
 
 struct SuperVersions: ~Copyable, @unchecked Sendable {
     // @unchecked: raw memory of atomics, and a mutex around everything else.
 
-    /// Readers inside at the same time without touching a shared counter. One more takes the mutex and a reference.
+    /// The number of concurrent readers that get a slot. Further readers take the mutex and a counted reference.
     static let slotCount = 64
     /// Two cache lines: processors fetch them in pairs.
     private static let slotBytes = 128
@@ -50,7 +48,7 @@ struct SuperVersions: ~Copyable, @unchecked Sendable {
         memory.deallocate()
     }
 
-    /// A reader that is inside.
+    /// A reader between `enter()` and `leave(_:)`.
     struct Reader {
         /// Nil: there was no free slot, and the super version is retained.
         fileprivate let slot: UnsafeMutablePointer<Atomic<UInt64>>?
@@ -72,8 +70,8 @@ struct SuperVersions: ~Copyable, @unchecked Sendable {
     func enter() -> Reader {
         let slot = slot(Int(strata_thread_number()))
         let now = epoch.pointee.load(ordering: .acquiring)
-        // Sequentially consistent, both: who looks at the slots after replacing the super version either sees this
-        // mark, or this load sees the new super version.
+        // Both accesses are sequentially consistent: either `reclaim()` sees this slot's epoch, or this load sees the
+        // new super version.
         guard
             slot.pointee.compareExchange(expected: 0, desired: now, ordering: .sequentiallyConsistent).exchanged
         else { return enterElsewhere() }
@@ -91,7 +89,7 @@ struct SuperVersions: ~Copyable, @unchecked Sendable {
         reader.view.release()
     }
 
-    /// Another thread has the slot, or this one is inside already.
+    /// The slow path: another thread, or an outer read of this thread, occupies the slot.
     @inline(never)
     private func enterElsewhere() -> Reader {
         let first = Int(strata_thread_number())
@@ -108,7 +106,7 @@ struct SuperVersions: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// A counted reference, for whoever stays long.
+    /// A counted reference, for long reads.
     func retained() -> SuperVersion {
         let reader = enter()
         defer { leave(reader) }
@@ -127,8 +125,8 @@ struct SuperVersions: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Frees the replaced super versions that no reader can have any more. For maintenance: what goes with a super
-    /// version are whole memtables and the names of open files.
+    /// Frees the replaced super versions that no reader can still use. Maintenance calls it, because it may free whole
+    /// memtables and close files.
     func reclaim() {
         let free = retired.withLock { retired -> [Retired] in
             guard !retired.isEmpty else { return [] }
@@ -143,7 +141,7 @@ struct SuperVersions: ~Copyable, @unchecked Sendable {
     /// Replaced super versions that are still there.
     var retiredCount: Int { retired.withLock { $0.count } }
 
-    /// The lowest epoch that a reader entered in; the highest number when nobody is inside.
+    /// The lowest epoch of an active reader; `UInt64.max` if there is none.
     private var oldestReader: UInt64 {
         var oldest = UInt64.max
         for number in 0..<Self.slotCount {

@@ -1,10 +1,10 @@
-// Opening a stand-alone store: the log and the engine's files testify for each other, and what the engine has not
-// flushed is replayed. It must refuse a log that holds less than was acknowledged as durable, as far as that shows.
+// Opening a stand-alone store checks the log and the engine's files against each other and replays unflushed entries.
+// It must refuse a log that detectably lacks entries which were acknowledged as durable.
 public import FileIO
 internal import SegmentedLog
 
 extension StandaloneStore {
-    /// Entries that one append fills a gap with.
+    /// The maximum number of no-op entries per append when a gap is filled.
     private static let fillerCount: UInt64 = 10_000
     private static let replayBytes = 4 << 20
 
@@ -38,7 +38,7 @@ extension StandaloneStore {
         }
     }
 
-    /// The log is made before the engine's folder, so that an engine without a log has lost it.
+    /// The log is created before the engine's folder, so an engine without a log means that the log was lost.
     private static func openLog(
         _ directory: String, _ fileSystem: any FileSystem, _ options: StandaloneOptions
     ) throws(StorageError) -> SegmentedLog {
@@ -52,7 +52,7 @@ extension StandaloneStore {
         }
         try disk { () throws(FileIOError) in
             if !hasEngine { try fileSystem.createDirectory(path) }
-            // Names that a killed process left in memory only are about to count.
+            // A killed process may have left directory entries unsynced. Sync them before relying on them.
             try fileSystem.syncAncestors(of: path)
         }
         return try onLog { () throws(SegmentedLogError) in
@@ -61,10 +61,10 @@ extension StandaloneStore {
         }
     }
 
-    /// Makes the log go on behind the newest entry that the engine has in its files.
+    /// Extends the log up to the engine's newest flushed entry.
     ///
-    /// A power cut can take entries that were not synced from the log and leave them in the engine. Empty entries stand
-    /// for them then. They all were in the newest segment, which says how many there can have been.
+    /// After a power cut, the log may lack unsynced entries that the engine has flushed. No-op entries replace them.
+    /// They were all in the newest segment, so the segment size bounds their number.
     private static func align(
         _ log: SegmentedLog, with engine: any KeyValueStore, _ options: StandaloneOptions
     ) throws(StorageError) {

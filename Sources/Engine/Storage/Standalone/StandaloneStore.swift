@@ -1,21 +1,23 @@
-// A key-value store with a log of its own, for use without a cluster: any engine behind KeyValueStore, fed by many
-// threads. Writes that meet are logged and synced as one group. It must never acknowledge a write below the durability
-// that was asked for, nor apply one that the log does not hold.
+// Concurrent writes are logged and synced together (group commit). The store must never acknowledge a write before it
+// has the requested durability, nor apply one that the log does not hold.
 public import FileIO
 internal import SegmentedLog
 internal import Synchronization
 
 /// How a ``StandaloneStore`` is set up.
 public struct StandaloneOptions: Sendable, Hashable {
+    /// The storage engine.
     public var engine = StorageEngineKind.lsm
+    /// The storage engine's options.
     public var store = StoreOptions()
     /// Bytes of a log segment, whose space is reserved when it is begun.
     public var logSegmentBytes = 64 << 20
-    /// Encoded bytes of the writes that one group takes; more wait for the next.
+    /// The encoded size at which a commit group is full. Further writes wait for the next group.
     public var groupBytesMax = 1 << 20
-    /// Seconds that a write waits for the group it is in before it gives up, its outcome unknown.
+    /// Seconds that a write waits for other writers before it fails. If its group has started, its outcome is unknown.
     public var waitSecondsMax = 30
 
+    /// Creates the default options.
     public init() {}
 
     var log: SegmentedLog.Options {
@@ -28,16 +30,19 @@ public struct StandaloneOptions: Sendable, Hashable {
     }
 }
 
+/// A key-value store with its own write-ahead log, for use without a cluster.
+///
 /// ```swift
 /// let store = try StandaloneStore.open(directory: "data", fileSystem: fileSystem, options: StandaloneOptions())
 /// try store.write(batch, durability: .power)
 /// ```
-/// A full disk: what makes room for a write, a log segment above all, may be tried again. An error from there on, which
-/// includes a hash log that can't take what its log already holds, leaves the store read-only until it is opened again.
+///
+/// If the disk is too full to reserve space, for example for a log segment, the write may be retried. Any later error
+/// makes the store read-only until it is reopened. That includes a hash log that fails to apply a logged write.
 ///
 /// Any thread may write and read. One background thread calls ``performMaintenance()``.
 public final class StandaloneStore: Sendable {
-    /// Encoded bytes of one batch.
+    /// The largest encoded batch, in bytes.
     public static let batchBytesMax = 1 << 30
 
     /// The engine, for reads.
@@ -49,9 +54,9 @@ public final class StandaloneStore: Sendable {
     private let gate = GroupGate()
     private let queue = Queue()
 
-    /// What the leader of a group works with.
+    /// The state that a group's leader uses.
     private struct Writer {
-        /// The group as the log takes it.
+        /// The group's log frames.
         var frames = FrameBatch()
         /// Why writing stopped for good, unless the log itself knows.
         var failure: String?
@@ -119,7 +124,7 @@ public final class StandaloneStore: Sendable {
         return try outcome.get()
     }
 
-    /// A lone writer's way, without an object, an array or a hand-off; with the gate locked on entry.
+    /// The fast path for a lone writer, without a queue entry or a hand-off. The gate must be locked on entry.
     private func writeAlone(_ batch: WriteBatch, _ durability: WriteDurability) throws(StorageError) -> UInt64 {
         queue.hasLeader = true
         gate.unlock()
@@ -145,8 +150,8 @@ public final class StandaloneStore: Sendable {
         let frames = writer.frames
         try onLog { () throws(SegmentedLogError) in try log.append(frames, durability: durability) }
         guard durability == .power else { return }
-        // Damage to the newest entries must not look like an interrupted write. What was asked for is durable, so a
-        // failure is no failure of the caller's; the log takes nothing more then.
+        // The sync marker distinguishes damage to the newest entries from a torn write. The entries are already
+        // durable, so the caller sees no error if this fails; the log then refuses further writes.
         _ = try? log.markEnd(durability: .process)
     }
 
@@ -170,7 +175,7 @@ public final class StandaloneStore: Sendable {
                 detail: "the disk took longer than \(options.waitSecondsMax) s; \(outcome)"))
     }
 
-    /// Takes what waits and writes it, with the gate unlocked meanwhile.
+    /// Commits one group of waiting writes. Unlocks the gate meanwhile.
     private func lead() {
         queue.hasLeader = true
         let group = takeGroup()
@@ -205,7 +210,7 @@ public final class StandaloneStore: Sendable {
         }
         return group.enumerated().map { position, write in
             do throws(StorageError) {
-                // Behind one that the engine refused nothing is applied.
+                // After the engine refuses a write, no later one is applied.
                 if let failure = writer.failure { throw .readOnly(failure) }
                 return .success(try apply(write.batch, first + UInt64(position), &writer))
             } catch {
@@ -214,8 +219,10 @@ public final class StandaloneStore: Sendable {
         }
     }
 
+    /// Returns the newest value of `key`, or nil if there is none.
     public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? { try engine.get(key) }
 
+    /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
     public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
         try engine.scan(from: from, to: to, limit: limit)
     }
@@ -242,10 +249,10 @@ public final class StandaloneStore: Sendable {
         try engine.flush()
     }
 
-    /// Lets go of the folder. What was not written with the durability `power` may be lost in a power cut.
+    /// Releases the folder. A power cut may still lose writes that did not ask for the durability `power`.
     public func close() {
         writer.withLock { writer in
-            // Only takes space otherwise: opening gives back what is left.
+            // A failure only wastes space until maintenance trims the reopened log.
             _ = try? trim()
             if writer.failure == nil { writer.failure = "the store was closed" }
         }

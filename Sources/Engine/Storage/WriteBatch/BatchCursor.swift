@@ -1,7 +1,7 @@
-// Walks the operations of an encoded batch in place, without a copy: the engine's own view of a WriteBatch. It must
-// hold against any bytes; it stops at the first one that makes no sense.
+// Iterates over the operations of an encoded WriteBatch without copying. It must be safe on any input, and it stops at
+// the first malformed operation.
 
-/// One write inside somebody else's buffer.
+/// One operation, whose key and value point into the batch's buffer.
 struct BatchOperation {
     var kind: OperationKind
     var key: UnsafeRawBufferPointer
@@ -24,7 +24,7 @@ struct BatchCursor {
     var position: Int { reader.position }
     var isAtEnd: Bool { reader.remaining == 0 }
 
-    /// The next operation; nil at the end and at bytes that are none (`isAtEnd` tells which).
+    /// The next operation; nil at the end or at malformed bytes (`isAtEnd` tells which).
     mutating func next() -> BatchOperation? {
         var attempt = reader
         guard let byte = attempt.read(UInt8.self), let kind = OperationKind(rawValue: byte),

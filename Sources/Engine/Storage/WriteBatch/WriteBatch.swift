@@ -4,13 +4,15 @@ import Base
 
 /// What an operation does to its key.
 public enum OperationKind: UInt8, Sendable, Hashable {
+    /// Removes the key.
     case delete = 0
+    /// Sets the key's value.
     case put = 1
     /// Deletes every key from `key` to `value` (excluded).
     case deleteRange = 2
 }
 
-/// Writes in the order in which they happen; a later one to the same key wins.
+/// An ordered list of writes that is applied atomically. A later write to the same key wins.
 ///
 /// ```swift
 /// var batch = WriteBatch()
@@ -18,6 +20,8 @@ public enum OperationKind: UInt8, Sendable, Hashable {
 /// try store.apply(batch, at: position)
 /// ```
 public struct WriteBatch: Sendable, Hashable {
+    /// The encoded batch.
+    ///
     /// `u64 sequence (0: not assigned) | u32 count | {u8 kind, varint, key, [varint, value]}*`, little endian. A range
     /// delete has its end in place of the value.
     public private(set) var bytes: [UInt8]
@@ -26,21 +30,25 @@ public struct WriteBatch: Sendable, Hashable {
 
     static let headerBytes = 12
 
+    /// Creates an empty batch.
     public init() {
         bytes = [UInt8](repeating: 0, count: Self.headerBytes)
         count = 0
     }
 
-    /// Takes bytes that came from a log or from the network.
-    /// - Throws: ``StorageError/invalidBatch(_:)`` unless every byte is accounted for and every bound is kept.
+    /// Validates and adopts an encoded batch from a log or the network.
+    /// - Throws: ``StorageError/invalidBatch(_:)`` for malformed bytes; ``StorageError/keyTooLong(bytes:)`` or
+    ///   ``StorageError/valueTooLong(bytes:)`` for an oversized field.
     /// - Complexity: O(bytes).
     public init(validating bytes: [UInt8]) throws(StorageError) {
         count = try bytes.withRawBytes { (buffer) throws(StorageError) in try Self.validate(buffer) }
         self.bytes = bytes
     }
 
+    /// Whether the batch has no operations.
     public var isEmpty: Bool { count == 0 }
 
+    /// Adds an operation that sets `key` to `value`.
     /// - Throws: ``StorageError/keyTooLong(bytes:)``, ``StorageError/valueTooLong(bytes:)``; the batch is then
     ///   unchanged.
     public mutating func put(key: [UInt8], value: [UInt8]) throws(StorageError) {
@@ -49,6 +57,8 @@ public struct WriteBatch: Sendable, Hashable {
         }
     }
 
+    /// Adds an operation that sets `key` to `value`, copying both buffers.
+    /// - Throws: ``StorageError`` if the key or value is too long; the batch is then unchanged.
     public mutating func put(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer
     ) throws(StorageError) {
@@ -59,11 +69,14 @@ public struct WriteBatch: Sendable, Hashable {
         raiseCount(by: 1)
     }
 
+    /// Adds an operation that deletes `key`.
     /// - Throws: ``StorageError/keyTooLong(bytes:)``; the batch is then unchanged.
     public mutating func delete(key: [UInt8]) throws(StorageError) {
         try key.withRawBytes { (key) throws(StorageError) in try delete(key: key) }
     }
 
+    /// Adds an operation that deletes `key`, copying the buffer.
+    /// - Throws: ``StorageError/keyTooLong(bytes:)``; the batch is then unchanged.
     public mutating func delete(key: UnsafeRawBufferPointer) throws(StorageError) {
         try Self.check(key: key.count, value: 0)
         bytes.append(OperationKind.delete.rawValue)
@@ -128,8 +141,11 @@ public struct WriteBatch: Sendable, Hashable {
 extension WriteBatch: Sequence {
     /// One write. `value` is empty for a delete and the end of the range for a range delete.
     public struct Operation: Hashable, Sendable {
+        /// Whether this is a put, a delete or a range delete.
         public var kind: OperationKind
+        /// The key, or the inclusive start of a range delete.
         public var key: [UInt8]
+        /// The value of a put, or the exclusive end of a range delete.
         public var value: [UInt8]
     }
 
@@ -142,6 +158,7 @@ extension WriteBatch: Sequence {
             self.bytes = bytes
         }
 
+        /// Returns a copy of the next operation, or nil at the end.
         public mutating func next() -> Operation? {
             bytes.withUnsafeBytes { buffer in
                 var cursor = BatchCursor(buffer, from: position)
@@ -152,6 +169,8 @@ extension WriteBatch: Sequence {
         }
     }
 
+    /// Returns an iterator over the operations in order.
     public func makeIterator() -> Iterator { Iterator(bytes) }
+    /// The exact number of operations.
     public var underestimatedCount: Int { count }
 }

@@ -1,15 +1,14 @@
-// Data blocks that were read and checked, kept for the next reader. Set-associative with a clock in each set: a hit is
-// one compare-and-swap, no lock, no list. It must never give a block's memory back while somebody reads it, and never
-// hold more bytes than its budget, but for what readers pin at the moment.
+// A set-associative cache of verified blocks with CLOCK eviction. A hit costs one compare-and-swap and takes no lock.
+// The cache must never free a block that is being read. Only pinned blocks may exceed its budget.
 internal import Glibc
 internal import Memory
 internal import Synchronization
 
 final class BlockCache: @unchecked Sendable {
-    // @unchecked: slots are raw memory; who may touch which field when is said at `Slot`.
+    // @unchecked: slots are raw memory; `Slot` states the access rules.
 
-    /// One place. A thread that moved `state` from 0 to `busy` owns the other fields until it stores `visible`; readers
-    /// look at them only after they have counted themselves into `state`, and then see no change until they leave.
+    /// The field offsets of a slot. The thread that sets `busy` in `state` owns the other fields until it stores
+    /// `visible`. A reader increments the count in `state`; the fields then stay fixed until it decrements the count.
     struct Slot {
         static let bytes = 64
         static let state = 0
@@ -19,22 +18,22 @@ final class BlockCache: @unchecked Sendable {
         static let count = 32
     }
 
-    /// `state`: readers in the low 32 bits, the clock above them, then the flags, then the number of the slot's use.
+    /// The bits of `state`, from low to high: reader count (32 bits), clock, flags, the slot's generation (`use`).
     enum State {
         static let readers: UInt64 = 0xffff_ffff
-        /// Rounds of the clock that the block still stays, in two bits.
+        /// The number of clock sweeps that the block survives, in two bits.
         static let clock: UInt64 = 3 << 32
         static let clockStep: UInt64 = 1 << 32
-        /// Each use winds the clock up by all rounds, not by one.
+        /// High priority: a hit sets the clock to its maximum instead of to one.
         static let high: UInt64 = 1 << 39
         static let visible: UInt64 = 1 << 40
         static let busy: UInt64 = 1 << 41
         static let use: UInt64 = 1 << 42
-        /// What stays when a slot is given up, so that a late reader's exchange fails.
+        /// The generation. It survives eviction, so that a late reader's compare-and-swap fails.
         static let useMask: UInt64 = ~(use - 1)
     }
 
-    /// Who gives the blocks' memory.
+    /// The allocator of the blocks' memory.
     let allocator: AllocatorKind
     private let slots: UnsafeMutableRawPointer
     private let allocation: UnsafeMutableRawPointer
@@ -43,12 +42,12 @@ final class BlockCache: @unchecked Sendable {
     private let used = Atomic<Int>(0)
     private let hand = Atomic<Int>(0)
     private let inserted = Atomic<UInt64>(0)
-    /// Counts of hits, each in a cache line of its own behind the slots: readers of different blocks seldom meet.
+    /// Hit counters, stored after the slots. Each has its own cache line to reduce contention.
     private let hitCounts: UnsafeMutableRawPointer
 
     private static let hitStripes = 16
     private static let ways = 8
-    /// After so many rounds every clock has run down.
+    /// The number of sweeps that brings any clock to zero.
     private static let clockRounds = 3
     /// Bytes that a block of the usual size takes besides its own: slot, trailer, the memory's header and rounding.
     private static let overheadBytes = 192
@@ -56,7 +55,7 @@ final class BlockCache: @unchecked Sendable {
     /// - Parameters:
     ///   - capacity: bytes of blocks and their slots; 0 keeps nothing.
     ///   - blockBytes: the usual size of a block, from which the number of slots follows.
-    ///   - allocator: who gives the blocks' memory.
+    ///   - allocator: the allocator of the blocks' memory.
     init(capacity: Int, blockBytes: Int, allocator: AllocatorKind = .system) {
         self.allocator = allocator
         var sets = 1
@@ -94,10 +93,10 @@ final class BlockCache: @unchecked Sendable {
         }
     }
 
-    /// Blocks that were read because they were not.
+    /// Blocks that were read from disk and offered to the cache.
     var misses: UInt64 { inserted.load(ordering: .relaxed) }
 
-    /// Changes the budget; blocks beyond it go as new ones come.
+    /// Changes the budget. Later inserts evict any excess.
     func setCapacity(_ bytes: Int) { capacity.store(bytes, ordering: .relaxed) }
 
     /// Pins the block at this place, or nil when it is not here.
@@ -112,7 +111,7 @@ final class BlockCache: @unchecked Sendable {
             while seen & State.visible != 0, Self.field(slot, Slot.table).pointee.load(ordering: .relaxed) == table,
                 Self.field(slot, Slot.offset).pointee.load(ordering: .relaxed) == offset
             {
-                // The exchange fails when the slot was reused in between: the use number is part of the word.
+                // The exchange fails if the slot was reused meanwhile: the generation is part of the word.
                 let result = Self.field(slot, Slot.state).pointee.compareExchange(
                     expected: seen, desired: (seen | Self.wound(seen)) &+ 1, ordering: .acquiringAndReleasing)
                 if result.exchanged {
@@ -131,8 +130,8 @@ final class BlockCache: @unchecked Sendable {
         state & State.high != 0 ? State.clock : State.clockStep
     }
 
-    /// Takes over a block's memory and pins it; gives it back as an unshared pin when there is no room.
-    /// - Parameter isHigh: the block serves many others, as a part of an index does, and stays longer than they do.
+    /// Adopts a block's memory and pins it. If there is no room, the returned pin owns the memory.
+    /// - Parameter isHigh: keeps the block longer; for blocks that many reads need, such as index partitions.
     func insert(
         _ bytes: UnsafeRawBufferPointer, table: UInt64, offset: UInt64, isHigh: Bool = false
     ) -> BlockPin {
@@ -155,7 +154,7 @@ final class BlockCache: @unchecked Sendable {
 
     /// A slot of the set, emptied and marked busy, or nil when all are pinned.
     private func claim(in set: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer? {
-        // First an empty slot, then rounds that wind the clocks down and take whatever stands still.
+        // Round 0 looks for an empty slot. Later rounds decrement the clocks and evict a block at zero.
         for round in 0...Self.clockRounds + 1 {
             for way in 0..<Self.ways {
                 let slot = set + way &* Slot.bytes
@@ -181,7 +180,7 @@ final class BlockCache: @unchecked Sendable {
         }
     }
 
-    /// Frees an unpinned block on which the clock has run down; winds it down by one otherwise.
+    /// Frees an unpinned block if its clock is zero; otherwise decrements the clock.
     private func evict(_ slot: UnsafeMutableRawPointer, leaving flag: UInt64) -> Bool {
         let seen = Self.field(slot, Slot.state).pointee.load(ordering: .acquiring)
         guard seen & State.visible != 0, seen & State.readers == 0 else { return false }
@@ -225,7 +224,7 @@ final class BlockCache: @unchecked Sendable {
     }
 }
 
-/// The right to read one block: pinned in the cache, or its own memory. The cache must outlive it.
+/// Keeps one block readable, by pinning it in the cache or by owning it. The cache must outlive the pin.
 struct BlockPin: ~Copyable, @unchecked Sendable {
     // @unchecked: the bytes never change while the pin lives.
     let bytes: UnsafeRawBufferPointer

@@ -1,6 +1,6 @@
-// One compaction under way: merges its tables into new ones, a bounded piece at a time, so that a flush never waits for
-// more than one piece. Nothing it writes counts before the whole of it is published; until then all of it is garbage
-// that recovery removes. One thread at a time, the one that holds the maintenance lock.
+// A running compaction. It merges its tables in bounded steps, so that a flush waits for at most one step. Until the
+// whole result is published, recovery removes the outputs as garbage. Only the thread that holds the maintenance lock
+// may use it.
 internal import FileIO
 
 struct CompactionJob: ~Copyable, @unchecked Sendable {
@@ -13,7 +13,7 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
     private var cuts: OutputCuts
     private let deletes: SurvivingDeletes
     private let hasDeletes: Bool
-    /// No level below the output holds anything, and no range delete goes by the sequences of what is merged.
+    /// True if all levels below the output are empty and the inputs have no range deletes, which need sequences.
     private let isBottom: Bool
     /// Where the output that comes next begins; nil: at the least key.
     private var outputStart: [UInt8]?
@@ -62,8 +62,8 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
             if !(hasDeletes && deletes.cover(key, sequence: trailer >> 8)),
                 rule.keeps(key, trailer: trailer, isBottom: { deeper.lack($0) })
             {
-                // What everybody sees and nothing lies below needs no sequence: equal trailers take no bytes in a
-                // block.
+                // At the bottom, an entry that all snapshots see needs no sequence. Zeroing it saves space, because
+                // equal trailers take no bytes in a block.
                 let isSettled = isBottom && rule.isSeenByAll(trailer >> 8)
                 try add(key, isSettled ? trailer & 0xff : trailer, value, number)
             }
@@ -93,7 +93,7 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
         try builder?.add(key: key, trailer: trailer, value: value)
     }
 
-    /// Range deletes that outlive all entries get one entry to live with: the delete of their first key.
+    /// A table needs at least one entry. If only range deletes remain, adds a delete of their first key.
     private mutating func addLastDeletes(_ number: () -> UInt64) throws(StorageError) {
         guard builderFile == nil, let first = deletes.output(from: outputStart, to: nil).first else { return }
         try first.start.withRawBytes { (key) throws(StorageError) in
@@ -112,7 +112,7 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
         builderFile = nil
     }
 
-    /// Removes what was written. Recovery does it too, so failures change nothing.
+    /// Removes the output files. Ignores errors, because recovery removes them too.
     func abandon() {
         for number in files { try? space.fileSystem.remove(space.path(number)) }
     }

@@ -80,7 +80,7 @@ struct CompactionPlan {
             // At the bottom deletes can be left out, which only a rewrite does.
             return table.metadata.deletes == 0 && table.rangeDeletes == nil
         }
-        // A table that overlaps too much below would make its own next compaction dear.
+        // A table that overlaps too much below would make its own next compaction expensive.
         let below = version.levels[outputLevel + 1].overlapping(inputs).reduce(0) { $0 + $1.metadata.fileSize }
         return below <= options.tableBytes * LevelTargets.multiplier
     }

@@ -1,5 +1,5 @@
-// Decides, version by version in the order of a merge, what a flush or compaction leaves out. It must never drop what a
-// living snapshot, or a reader of the present, can still see.
+// Decides which versions a flush or compaction drops; they arrive in merge order. It must never drop a version that is
+// visible in the current state or in a live snapshot.
 
 struct GarbageRule: ~Copyable {
     private let stripes: SnapshotStripes

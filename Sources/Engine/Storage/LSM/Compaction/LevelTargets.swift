@@ -36,7 +36,7 @@ struct LevelTargets {
         self.bytes = bytes
     }
 
-    /// How urgent a compaction out of this level is; from 1 on it is due.
+    /// The urgency of compacting this level. A score of 1 or more means that a compaction is due.
     func score(of level: Int, in version: Version, options: LSMOptions) -> Double {
         if level == 0 {
             let count = Double(version.levels[0].count) / Double(options.level0Trigger)
@@ -46,7 +46,7 @@ struct LevelTargets {
         return Double(version.bytes(of: level)) / Double(bytes[level])
     }
 
-    /// Bytes that lie above where they belong.
+    /// The compaction debt in bytes: all of level 0 plus each intermediate level's excess over its target.
     func debt(of version: Version) -> UInt64 {
         var debt = version.bytes(of: 0)
         for level in base..<Version.levelCount - 1 {

@@ -9,7 +9,7 @@ struct SnapshotStripes {
         self.snapshots = snapshots
     }
 
-    /// The oldest reader that sees this sequence: the name of its stripe.
+    /// Identifies the stripe by the oldest snapshot that sees `sequence`; `.max` if none does.
     func stripe(of sequence: UInt64) -> UInt64 {
         if snapshots.isEmpty { return .max }
         let place = snapshots.partitioningIndex { $0 >= sequence }

@@ -1,5 +1,5 @@
-// The range deletes that take part in a flush or compaction: which entries they make garbage, and which of them have to
-// live on in which output. A range delete may only go when nothing older can be left under it.
+// Decides which entries the range deletes of a flush or compaction hide, and which range deletes each output keeps. A
+// range delete may be dropped only when no older entry can remain in its range.
 
 struct SurvivingDeletes {
     private let all: RangeTombstones
@@ -17,14 +17,14 @@ struct SurvivingDeletes {
 
     var isEmpty: Bool { all.fragments.isEmpty }
 
-    /// True when whoever sees this version of `key` sees it deleted.
+    /// True when a range delete hides this version of `key` from every reader that could see it.
     func cover(_ key: UnsafeRawBufferPointer, sequence: UInt64) -> Bool {
         guard let fragment = all.fragment(over: key) else { return false }
         let stripe = stripes.stripe(of: sequence)
         return fragment.sequences.contains { $0 > sequence && stripes.stripe(of: $0) == stripe }
     }
 
-    /// What an output for keys from `start` (nil: the least) to `end` (excluded; nil: no end) has to carry.
+    /// The range deletes to keep in an output from `start` (nil: no start) to `end` (excluded; nil: no end).
     func output(from start: [UInt8]?, to end: [UInt8]?) -> [RangeTombstone] {
         var kept: [RangeTombstone] = []
         for fragment in all.fragments {

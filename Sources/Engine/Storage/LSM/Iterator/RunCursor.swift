@@ -22,7 +22,7 @@ struct RunCursor: ~Copyable {
     private var walk = TableWalk()
     /// False for readers that go through everything once.
     private let keepsBlocks: Bool
-    /// The current key in one piece: rows hold only what follows the block's shared prefix.
+    /// The full current key. A row holds only the suffix after the block's shared prefix.
     private var keyMemory: UnsafeMutableRawBufferPointer
 
     private static let keyMemoryBytes = 256
@@ -110,7 +110,7 @@ struct RunCursor: ~Copyable {
         try tables[number].firstBlock(for: key, keeping: keepsBlocks, &walk)
     }
 
-    /// Lets go of all blocks; to be called while their cache is still there.
+    /// Unpins all blocks. Call it before their cache is freed.
     mutating func end() {
         leaveBlock()
         walk.end()

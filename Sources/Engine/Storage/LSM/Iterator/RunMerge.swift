@@ -7,7 +7,7 @@ struct RunMerge: ~Copyable {
     private let count: Int
     /// The first 8 key bytes of each run's current entry, big-endian; valid while the run is.
     private let heads: UnsafeMutablePointer<UInt64>
-    /// Slot 0: the winner; slots 1 ..< count: who lost there.
+    /// Slot 0 holds the winning run; each other slot holds the loser of its match.
     private let tree: UnsafeMutablePointer<Int32>
     private var backward = false
 
@@ -56,7 +56,7 @@ struct RunMerge: ~Copyable {
         rebuild(backward: false)
     }
 
-    /// To the last entry in front of `key`; the stream runs backward from here: keys fall, versions of a key rise.
+    /// Moves to the last entry before `key` and turns backward: keys descend, and a key's sequences ascend.
     mutating func seekBefore(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         for number in 0..<count { try runs[number].seekBefore(key) }
         rebuild(backward: true)
@@ -89,7 +89,7 @@ struct RunMerge: ~Copyable {
         for number in 0..<count { replay(number) }
     }
 
-    /// Plays a run from its leaf up to the root; an empty slot (while building) ends the way.
+    /// Replays a run's matches from its leaf to the root. While the tree is built, stops at the first empty slot.
     private func replay(_ leaf: Int) {
         var player = Int32(truncatingIfNeeded: leaf)
         var slot = (leaf &+ count) &>> 1

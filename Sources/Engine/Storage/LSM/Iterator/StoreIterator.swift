@@ -1,5 +1,5 @@
-// Walks the live keys of one moment in both directions: of each key the newest version that the moment may see, and
-// nothing of deleted keys. It pins the files and memtables that it started with, so nothing that happens later shows.
+// Iterates in both directions over the newest visible version of each live key. The iterator pins its sequence, files
+// and memtables, so it does not see later writes.
 
 /// A cursor over the store. For one thread; ``key`` and ``value`` are valid until it moves.
 ///
@@ -9,7 +9,7 @@
 /// while entries.isValid { use(entries.key, entries.value); try entries.next() }
 /// ```
 public struct StoreIterator: ~Copyable {
-    /// True while it stands on an entry.
+    /// Whether the iterator is positioned at an entry.
     public private(set) var isValid = false
     private var merge: RunMerge
     private let sequence: UInt64
@@ -20,7 +20,7 @@ public struct StoreIterator: ~Copyable {
     private let snapshot: Snapshot?
     private let rangeDeletes: [RangeTombstones]
     private var backward = false
-    /// The key that was shown last, or the deleted one that is being passed over; backward also the shown value.
+    /// The last returned key, or the deleted key being skipped. Going backward, `backValue` holds its value.
     private var lastKey = KeyMemory()
     private var hasLast = false
     private var backValue = KeyMemory()
@@ -47,11 +47,12 @@ public struct StoreIterator: ~Copyable {
         backward ? backValue.bytes : merge.value
     }
 
+    /// Moves to the first live key within the bounds.
     public mutating func seekToFirst() throws(StorageError) {
         try lower.withRawBytes { (lower) throws(StorageError) in try seek(lower) }
     }
 
-    /// To the first live key that is `key` or greater, within the bounds.
+    /// Moves to the first live key that is `key` or greater, within the bounds.
     public mutating func seek(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         backward = false
         hasLast = false
@@ -63,10 +64,12 @@ public struct StoreIterator: ~Copyable {
         try settle()
     }
 
+    /// Moves to the first live key that is `key` or greater, within the bounds.
     public mutating func seek(_ key: [UInt8]) throws(StorageError) {
         try key.withRawBytes { (key) throws(StorageError) in try seek(key) }
     }
 
+    /// Moves to the last live key within the bounds.
     public mutating func seekToLast() throws(StorageError) {
         if let upper {
             try upper.withRawBytes { (upper) throws(StorageError) in try merge.seekBefore(upper) }
@@ -77,7 +80,7 @@ public struct StoreIterator: ~Copyable {
         try settleBackward()
     }
 
-    /// To the last live key that is less than `key`, within the bounds.
+    /// Moves to the last live key that is less than `key`, within the bounds.
     public mutating func seekBefore(_ key: [UInt8]) throws(StorageError) {
         if let upper, !key.lexicographicallyPrecedes(upper) { return try seekToLast() }
         try key.withRawBytes { (key) throws(StorageError) in try merge.seekBefore(key) }
@@ -85,7 +88,7 @@ public struct StoreIterator: ~Copyable {
         try settleBackward()
     }
 
-    /// To the next live key. Only while ``isValid``.
+    /// Moves to the next live key. Does nothing unless `isValid` is true.
     public mutating func next() throws(StorageError) {
         guard isValid else { return }
         if backward {
@@ -99,7 +102,7 @@ public struct StoreIterator: ~Copyable {
         try settle()
     }
 
-    /// To the live key in front. Only while ``isValid``.
+    /// Moves to the previous live key. Does nothing unless `isValid` is true.
     public mutating func previous() throws(StorageError) {
         guard isValid else { return }
         if !backward {
@@ -110,7 +113,7 @@ public struct StoreIterator: ~Copyable {
         try settleBackward()
     }
 
-    /// From where the merge stands to the next version to show. Versions of `lastKey` are done with when `hasLast`.
+    /// Advances the merge to the next visible, live version. Skips versions of `lastKey` if `hasLast` is set.
     private mutating func settle() throws(StorageError) {
         isValid = false
         while merge.isValid {
@@ -158,26 +161,27 @@ public struct StoreIterator: ~Copyable {
     }
 }
 
-/// What an iterator shows.
+/// The bounds and the snapshot of an iterator.
 public struct IteratorOptions: Sendable {
-    /// First key, included.
+    /// The inclusive lower bound.
     public var lower: [UInt8] = []
-    /// Where it ends, excluded; nil: no end.
+    /// The exclusive upper bound, or nil for none.
     public var upper: [UInt8]?
-    /// The moment; nil: the present.
+    /// The snapshot to read, or nil for the current state.
     public var snapshot: Snapshot?
 
+    /// Creates options for the keys from `lower` (included) to `upper` (excluded).
     public init(lower: [UInt8] = [], upper: [UInt8]? = nil, snapshot: Snapshot? = nil) {
         self.lower = lower
         self.upper = upper
         self.snapshot = snapshot
     }
 
-    /// Only keys that begin with `prefix`.
+    /// Creates options for the keys that begin with `prefix`.
     public init(prefix: [UInt8], snapshot: Snapshot? = nil) {
         lower = prefix
         self.snapshot = snapshot
-        // The first key behind all of them: the last byte that can grow grows, what follows it goes.
+        // The upper bound: drop trailing 0xff bytes, then increment the last byte.
         var end = prefix
         while end.last == .max { end.removeLast() }
         if let last = end.popLast() {

@@ -34,7 +34,7 @@ final class MemTable: Sendable {
         return true
     }
 
-    /// Bytes of the hash index. Only of a memtable that takes no more writes.
+    /// Bytes of the hash index. Read it only after the memtable is sealed.
     var indexBytes: Int { index.memoryBytes }
 
     /// False without an index, or after it has given up.
@@ -62,7 +62,7 @@ final class MemTable: Sendable {
         guard case .node(var node) = index.find(key, hash: hash, in: list) else {
             return list.find(key, sequence: sequence)
         }
-        // Older versions follow in the list, newest first. Far down among many a search is quicker than the walk.
+        // Older versions follow, newest first. If there are many to skip, a search is faster than the walk.
         var steps = 0
         while node != 0, list.sequence(of: node) > sequence {
             if steps == Self.versionStepsMax { return list.find(key, sequence: sequence) }
@@ -81,7 +81,7 @@ final class MemTable: Sendable {
     }
 }
 
-/// A memtable that takes no more writes, with what the log had reached when it was sealed.
+/// A memtable that takes no more writes, with the log position and sequence at which it was sealed.
 struct SealedMemTable: Sendable {
     let table: MemTable
     let applied: LogPosition

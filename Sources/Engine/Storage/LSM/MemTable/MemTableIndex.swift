@@ -1,8 +1,8 @@
-// The hash sidecar of a memtable: from a key to the node of its newest version in one or two cache misses, where the
-// skip list needs a dozen. Open addressing in raw memory, 8 bytes a slot: `tag u32 << 32 | node u32`, 0 when empty. The
-// slot where a search begins is made of the tag's top bits, so that doubling copies slots in order and never hashes a
-// key again. One thread inserts, any number reads without a lock. It must never miss a key that was inserted: when it
-// can't hold one it says so for good, and readers search the list.
+// A memtable's hash index finds a key's newest node in one or two cache misses; the skip list needs a dozen. It uses
+// open addressing in raw memory with 8-byte slots: `tag u32 << 32 | node u32`, 0 when empty. The tag's top bits select
+// the first slot to probe, so doubling copies slots in order and never hashes a key again. One thread inserts; readers
+// take no lock. The index must never miss an inserted key: if an insert fails, the index disables itself permanently
+// and readers search the list.
 internal import Memory
 internal import Synchronization
 
@@ -18,7 +18,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
 
     /// Byte offsets inside `state`.
     private enum Field {
-        /// Address of the table that counts; 0: there is none, search the list.
+        /// Address of the current table; 0 if the index is off.
         static let current = 0
         /// Address of the table that was made last, also after the index gave up.
         static let newest = 8
@@ -39,7 +39,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
     private let state: UnsafeMutableRawPointer
     private let source: PageSource
 
-    /// - Parameter memtableBytes: of the memtable that it serves; nil: an index that is off and takes no memory.
+    /// - Parameter memtableBytes: the memtable's capacity; nil makes a disabled index without a table.
     init(memtableBytes: Int?, source: PageSource) throws(MemoryError) {
         self.source = source
         let first: UnsafeMutableRawPointer? =
@@ -87,14 +87,14 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
         (state + Field.current).assumingMemoryBound(to: Atomic<UInt>.self)
     }
 
-    /// False when there is none, or no longer.
+    /// False if the index was never enabled or has given up.
     @inline(__always)
     var isOn: Bool { current.pointee.load(ordering: .relaxed) != 0 }
 
-    /// Keys in it.
+    /// The number of distinct keys.
     var count: Int { state.load(fromByteOffset: Field.count, as: Int.self) }
 
-    /// Bytes of all its tables. Not while somebody inserts.
+    /// Bytes of all its tables. Must not be read during an insert.
     var memoryBytes: Int {
         var bytes = 0
         var table = UnsafeRawPointer(bitPattern: state.load(fromByteOffset: Field.newest, as: UInt.self))
@@ -105,7 +105,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
         return bytes
     }
 
-    /// A table for the length of a search.
+    /// An unowned view of a table's slots.
     private struct Slots {
         private let start: UnsafeMutableRawPointer
         let shift: UInt32
@@ -129,7 +129,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
     enum Answer {
         /// The newest version's node, or 0 when the key is not in the memtable.
         case node(SkipListNode)
-        /// Nothing: search the list.
+        /// The index is off: search the list.
         case unknown
     }
 
@@ -151,8 +151,8 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Makes a key lead to a node that the list holds already, if the node is the newest version of the key. Before its
-    /// sequence is made visible: then whoever may see the version finds it. One thread at a time.
+    /// Points `key` to `node` if that is its newest version. Call it after the list holds the node and before its
+    /// sequence becomes visible, so that readers can't miss the version. One thread at a time.
     func insert(
         _ key: UnsafeRawBufferPointer, hash: UInt64, node: SkipListNode, in list: borrowing SkipList
     ) {
@@ -185,12 +185,12 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
         giveUp()
     }
 
-    /// Doubles. Readers that are in the old table miss only what they may not see yet.
+    /// Doubles the table. Readers of the old table miss only versions newer than their sequence.
     @inline(never)
     private func grow(_ old: UnsafeMutableRawPointer) {
         let from = Slots(old)
         let slotBits = 33 - Int(from.shift)
-        // Tags have 32 bits; at 2^31 slots the arena's reach is long used up.
+        // Tags have 32 bits. The arena runs out of addresses long before 2^31 slots are full.
         guard slotBits < 32,
             let table = try? Self.makeTable(slotBits: slotBits, older: old, source: source)
         else { return giveUp() }

@@ -1,5 +1,5 @@
-// Deletes of whole key ranges. A source keeps its own apart from its entries, cut into fragments that don't overlap, so
-// that "which is the newest delete over this key" is one binary search. Immutable; shared by readers.
+// Each memtable and table keeps its range deletes separate from its entries, split into disjoint fragments. One binary
+// search then finds the newest delete that covers a key. Immutable; shared by readers.
 import Base
 
 /// The delete of all keys from `start` to `end` (excluded).
@@ -43,7 +43,7 @@ final class RangeTombstones: Sendable {
         return bounds
     }
 
-    /// Fragments that lie sorted and apart already.
+    /// The fragments must be sorted and disjoint.
     init(fragments: [Fragment]) {
         self.fragments = fragments
     }
@@ -79,7 +79,7 @@ final class RangeTombstones: Sendable {
         return output
     }
 
-    /// Nil for bytes that no writer makes.
+    /// Returns nil for malformed bytes.
     convenience init?(decoding buffer: UnsafeRawBufferPointer) {
         var reader = BufferReader(buffer)
         guard let count = reader.read(UInt32.self) else { return nil }

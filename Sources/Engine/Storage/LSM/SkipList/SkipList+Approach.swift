@@ -1,17 +1,16 @@
-// Many inserts at once: scattered keys cost a cache miss on almost every step of their search, and one search can't go
-// on while it waits for memory. So the searches of a group of keys first run side by side, each asking for its next
-// node while the others look at theirs; the inserts that follow find everything in the processor's caches. Reads only,
-// and decides nothing: a wrong turn costs time.
+// Prefetching for batch inserts. With scattered keys, almost every search step stalls on a cache miss. So the searches
+// for a group of keys first run interleaved: each prefetches its next node while the others compare. The inserts then
+// find their nodes in the CPU caches. This pass only reads, so a wrong step only costs time.
 internal import CEngine
 internal import Synchronization
 
-/// One search of a group, on its way.
+/// The state of one interleaved search.
 private struct SkipListWalk {
-    /// Of the key, as in ``SkipListQuery``.
+    /// The key's first 16 bytes, as in `SkipListQuery`.
     var first: UInt64
     var second: UInt64
     var current: SkipListNode
-    /// Asked for, and looked at in the next round.
+    /// The prefetched node that the next round compares.
     var following: SkipListNode
     var bound: SkipListNode = 0
     /// Below 0 at the end.
@@ -53,7 +52,7 @@ extension SkipList {
         }
     }
 
-    /// One comparison, with a node that was asked for in the last round.
+    /// Makes one comparison, with the node that the previous round prefetched.
     @inline(__always)  // the whole of the loop above
     private func step(_ walk: inout SkipListWalk) {
         if walk.following != walk.bound, precedes(walk.following, walk) {
@@ -73,7 +72,7 @@ extension SkipList {
         strata_prefetch(start + (NodeField.key + 8))
     }
 
-    /// By the first 16 bytes, which nearly always decide.
+    /// Compares only the first 16 bytes, which nearly always decide.
     @inline(__always)
     private func precedes(_ node: SkipListNode, _ walk: SkipListWalk) -> Bool {
         let start = address(node)

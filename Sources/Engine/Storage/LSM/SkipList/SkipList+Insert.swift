@@ -63,8 +63,8 @@ extension SkipList {
     /// Far keys in a row after which keys count as scattered.
     private static var nearCredit: UInt32 { 4 }
 
-    /// The lowest level above 0 whose neighbours enclose the query. On the side from which the query comes they do on
-    /// all levels, see ``SkipListSplice``, so each level costs one comparison.
+    /// The lowest level above 0 whose neighbours enclose the query. One of the two bounds already holds on every level
+    /// (see `SkipListSplice`), so each level costs at most one comparison.
     @inline(__always)
     private func enclosingLevel(
         _ query: SkipListQuery, _ splice: SkipListSplice, isBehind: Bool, top: Int
@@ -155,7 +155,7 @@ extension SkipList {
             splice.set(level, previous: node, next: next)
             level &+= 1
         }
-        // A backward reader in between passes the new node by: it is newer than anything that reader may see.
+        // A concurrent backward reader may skip the new node, which is newer than that reader's sequence.
         (following == 0 ? last : back(following)).pointee.store(node, ordering: .releasing)
         let count = atomicWord(at: StateField.count)
         count.pointee.store(count.pointee.load(ordering: .relaxed) &+ 1, ordering: .relaxed)

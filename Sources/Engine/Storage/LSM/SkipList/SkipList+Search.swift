@@ -11,8 +11,10 @@ extension SkipList {
         return node != 0 && holds(node, key) ? node : 0
     }
 
-    /// As ``find(_:sequence:)``, for readers that ask in rising key order: `hint` remembers where the last answer was,
-    /// and the node behind it is tried before a search. Start with 0; each reader has its own.
+    /// Finds a version like ``SkipList/find(_:sequence:)``, but faster for lookups in ascending key order.
+    ///
+    /// `hint` holds the node of the last lookup; its successor is tried before a full search. Each reader has its own
+    /// hint, initially 0.
     public func find(
         _ key: UnsafeRawBufferPointer, sequence: UInt64 = sequenceMax, hint: inout SkipListNode
     ) -> SkipListNode {
@@ -77,10 +79,10 @@ extension SkipList {
     /// The last node, or 0.
     public var lastNode: SkipListNode { last.pointee.load(ordering: .acquiring) }
 
-    /// The node behind, or 0.
+    /// Returns the next node, or 0.
     public func node(after node: SkipListNode) -> SkipListNode { next(node, 0) }
 
-    /// The node in front, or 0. A node that is being inserted while a reader walks backward may be passed by.
+    /// Returns the previous node, or 0. May skip a node that is being inserted.
     public func node(before node: SkipListNode) -> SkipListNode { back(node).pointee.load(ordering: .acquiring) }
 
     /// The first version of the first key that is `key` or greater, or 0.

@@ -38,7 +38,8 @@ public struct SkipList: ~Copyable, @unchecked Sendable {
     /// Makes an empty list.
     /// - Parameters:
     ///   - capacity: bytes to reserve; see ``bytesNeeded(keyBytes:valueBytes:)``.
-    ///   - seed: of the heights; the same seed and inserts give the same list.
+    ///   - source: provides the arena's memory.
+    ///   - seed: seeds the node heights; the same seed and inserts give the same list.
     public init(capacity: Int, source: PageSource, seed: UInt64) throws(MemoryError) {
         let arena = try Arena(capacity: Swift.max(capacity, Self.overheadBytes), source: source)
         let stateOffset = arena.allocate(bytes: StateField.bytes)
@@ -56,11 +57,12 @@ public struct SkipList: ~Copyable, @unchecked Sendable {
         splice.reset(head: head, seed: seed)
     }
 
-    /// Entries, all versions counted.
+    /// The number of entries, counting every version.
     public var count: Int {
         Int(atomicWord(at: StateField.count).pointee.load(ordering: .relaxed))
     }
 
+    /// Whether the list has no entries.
     public var isEmpty: Bool { count == 0 }
 
     /// Arena bytes in use, the list's own overhead included.
@@ -72,7 +74,7 @@ public struct SkipList: ~Copyable, @unchecked Sendable {
     /// Bytes of an empty list.
     public static let overheadBytes = 512
 
-    /// The most that one insert can take.
+    /// Returns an upper bound on the arena bytes that one insert needs.
     public static func bytesNeeded(keyBytes: Int, valueBytes: Int) -> Int {
         NodeField.key + Swift.max(16, keyBytes + 7) + valueBytes + 7 + heightMax * 4
     }
@@ -136,7 +138,7 @@ extension SkipList {
         (state + field).assumingMemoryBound(to: Atomic<UInt64>.self)
     }
 
-    /// Of the writer.
+    /// Only the writer may use it.
     @inline(__always)
     var splice: SkipListSplice { SkipListSplice(state + StateField.splice) }
 }
@@ -161,13 +163,15 @@ extension SkipList {
             count: Int(start.load(fromByteOffset: NodeField.valueLength, as: UInt32.self)))
     }
 
-    /// `sequence << 8 | kind`.
+    /// Returns a node's trailer: `sequence << 8 | kind`.
     public func trailer(of node: SkipListNode) -> UInt64 {
         address(node).load(fromByteOffset: NodeField.trailer, as: UInt64.self)
     }
 
+    /// Returns the sequence of a node's operation.
     public func sequence(of node: SkipListNode) -> UInt64 { trailer(of: node) >> 8 }
 
+    /// Returns whether a node is a put or a delete.
     public func kind(of node: SkipListNode) -> OperationKind {
         trailer(of: node) & 0xff == 0 ? .delete : .put
     }

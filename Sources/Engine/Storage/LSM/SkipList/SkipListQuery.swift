@@ -1,7 +1,7 @@
 // The key that a search looks for, with its first 16 bytes in registers: most comparisons end on one of these two words
 // and never touch the rest of either key.
 
-/// A position between versions: a key and the trailer from which on (downwards) its versions count.
+/// A search position: a key and the highest trailer to accept for it.
 struct SkipListQuery {
     /// Bytes 0-7 and 8-15 as big-endian values, zero-padded, so that integer order is byte order.
     let first: UInt64

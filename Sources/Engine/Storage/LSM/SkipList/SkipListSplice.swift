@@ -1,5 +1,5 @@
-// Where a writer inserted last: its neighbours on every level. The next key often goes near, and then the search starts
-// there. The state of the writer's random heights lies beside it. It must never be used by two threads at once.
+// The neighbours of the last inserted node on every level. The next key is often close, so its search starts there. The
+// splice also holds the random state for node heights. Only one thread may use it at a time.
 
 /// A view of one writer's splice in raw memory.
 ///
@@ -39,7 +39,7 @@ struct SkipListSplice {
         memory.load(fromByteOffset: Self.nextField &+ level &<< 2, as: UInt32.self)
     }
 
-    /// How many more times it is worth to look for a near start of the search, going by the last keys.
+    /// The number of distant keys still tolerated before searches start at the top instead of at the splice.
     @inline(__always)
     var credit: UInt32 {
         get { memory.load(fromByteOffset: Self.creditField, as: UInt32.self) }

@@ -1,8 +1,9 @@
-// A moment of the store that stays readable: while a snapshot lives, flushes and compactions keep what it can see.
+// While a snapshot lives, flushes and compactions keep the versions that it can see.
 internal import Synchronization
 
-/// One moment. Reads through it see every batch applied before it was taken and none after. Released with its last
-/// reference; a snapshot that is kept for long keeps disk space, nothing else.
+/// A consistent view of an LSM store: it sees every batch applied before it was taken and no later one.
+///
+/// It is released with its last reference. A long-lived snapshot costs only disk space.
 public final class Snapshot: Sendable {
     /// The newest sequence that it sees.
     public let sequence: UInt64
@@ -22,7 +23,7 @@ public final class Snapshot: Sendable {
 final class SnapshotRegistry: Sendable {
     private let sequences = Mutex<[UInt64]>([])
 
-    /// Registers the sequence that `current` gives, before a collector can miss it.
+    /// Reads and registers the current sequence under one lock, so that no flush or compaction can miss it.
     func take(_ current: () -> UInt64) -> Snapshot {
         let sequence = sequences.withLock { sequences in
             let sequence = current()

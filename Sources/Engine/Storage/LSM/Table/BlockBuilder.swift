@@ -1,4 +1,4 @@
-// Gathers sorted entries and lays them out as one columnar block (Docs/Formats/sstable.md, "Block"). Data and index
+// Collects sorted entries and lays them out as one columnar block (Docs/Formats/sstable.md, "Block"). Data and index
 // blocks share this layout. It knows nothing of files, checksums or compression.
 
 /// Byte offsets of a block's fixed header.
@@ -13,7 +13,7 @@ enum BlockField {
     static let columns = 24
     /// The fingerprint column is padded to this, so that it can be compared 16 at a time.
     static let fingerprintGroup = 16
-    /// Of the one number that stands for a column of ends whose rows all have the same size.
+    /// If all rows have the same size, one number of this width replaces the column of end offsets.
     static let evenSizeBytes = 4
 }
 
@@ -53,7 +53,7 @@ struct BlockBuilder: ~Copyable {
 
     var isEmpty: Bool { count == 0 }
 
-    /// Bytes of the finished block at most, give or take the shared prefix.
+    /// Estimates the block's size with one more row. Ignores the savings of the shared prefix.
     func bytes(adding key: Int, _ value: Int) -> Int {
         // 17 bytes a row: head 4, ends 2 + 2, trailer 8, fingerprint 1.
         BlockField.columns &+ keys.count &+ values.count &+ key &+ value &+ (count &+ 1) &* 17

@@ -1,20 +1,22 @@
-// Packs and unpacks blocks. The libraries do the work; this decides when it is worth it and bounds what a stored block
-// may claim about itself. It must never give back bytes whose number is not the one that was stored.
+// Compresses and decompresses blocks with LZ4 or zstd. It decides when compression pays and limits the size that a
+// stored block may declare. Decompression must yield exactly that size.
 internal import CLz4
 internal import CZstd
 internal import Synchronization
 
-/// How a table's data blocks are packed.
+/// The compression algorithm of a table's data blocks.
 public enum BlockCompression: UInt8, Sendable, Hashable, CaseIterable {
+    /// No compression.
     case none = 0
-    /// Fast in both directions, for levels that are rewritten soon.
+    /// LZ4: fast to compress and to decompress.
     case lz4 = 1
-    /// Smaller, at about a third of the speed.
+    /// Zstandard: smaller than LZ4, at about a third of the speed.
     case zstd = 2
 
-    /// As people write it.
+    /// The algorithm's name: `none`, `lz4` or `zstd`.
     public var name: String { "\(self)" }
 
+    /// Returns the algorithm with this name, or nil if there is none.
     public init?(name: String) {
         guard let match = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = match
@@ -65,7 +67,7 @@ enum BlockCodec {
         }
     }
 
-    /// Bytes of the block that `packed` holds; nil when that makes no sense.
+    /// The uncompressed size that `packed` declares; nil if it is invalid.
     static func unpackedBytes(_ packed: UnsafeRawBufferPointer) -> Int? {
         guard packed.count > headerBytes else { return nil }
         let count = Int(UInt32(littleEndian: packed.loadUnaligned(as: UInt32.self)))
@@ -73,7 +75,7 @@ enum BlockCodec {
     }
 
     /// Unpacks into memory of exactly ``unpackedBytes(_:)``.
-    /// - Returns: false when the packed bytes are not what they say.
+    /// - Returns: false if the data is malformed or has another size than it declares.
     static func unpack(
         _ packed: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer, _ compression: BlockCompression
     ) -> Bool {
@@ -94,10 +96,10 @@ enum BlockCodec {
     }
 }
 
-/// zstd's working memory, kept between blocks: making it costs more than a block. Any thread borrows and gives back.
+/// A thread-safe pool of zstd contexts. Creating a context costs more than processing a block.
 private final class ZstdContexts: Sendable {
     static let shared = ZstdContexts()
-    /// Kept of each kind; what is above is freed at once.
+    /// The number of pooled contexts of each kind. Further ones are freed at once.
     private static let keptMax = 4
 
     private struct Kept: @unchecked Sendable {

@@ -114,8 +114,7 @@ struct BlockBuffer: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Checks a block whose bytes were read into ``memory(for:)``. The memory belongs to this call, also when it
-    /// throws.
+    /// Verifies a block that was read into `memory(for:_:)`. Takes ownership of the memory, even if it throws.
     /// - Parameter count: bytes that were read.
     init(
         taking memory: UnsafeMutableRawBufferPointer, count: Int, of handle: BlockHandle, kind: BlockKind, path: String,
@@ -140,14 +139,14 @@ struct BlockBuffer: ~Copyable, @unchecked Sendable {
         bytes.freeBlock()
     }
 
-    /// Hands the memory over; whoever gets it frees it with `freeBlock`.
+    /// Transfers the memory to the caller, who must free it with `freeBlock`.
     consuming func take() -> UnsafeRawBufferPointer {
         let bytes = bytes
         discard self
         return bytes
     }
 
-    /// How the block's bytes are packed, once all is known to be as it was written.
+    /// Verifies length, checksum and kind, and returns the block's compression.
     private static func check(
         _ stored: UnsafeRawBufferPointer, _ handle: BlockHandle, _ kind: BlockKind, _ path: String,
         _ identity: TableIdentity
@@ -203,6 +202,6 @@ extension UnsafeRawBufferPointer {
     /// Where a block's memory came from.
     var blockAllocator: AllocatorKind { MemoryPiece.allocator(of: baseAddress!) }
 
-    /// What a block's memory takes of its allocator.
+    /// The bytes that the block occupies in its allocator.
     var blockHeldBytes: Int { MemoryPiece.heldBytes(baseAddress!) }
 }

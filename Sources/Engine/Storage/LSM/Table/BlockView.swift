@@ -56,7 +56,7 @@ struct BlockView {
         values = suffixes + suffixBytes
     }
 
-    /// What of the key follows the shared prefix.
+    /// The row's key without the shared prefix.
     func suffix(_ row: Int) -> UnsafeRawBufferPointer {
         let start = keyEnds.start(row)
         return UnsafeRawBufferPointer(start: suffixes + start, count: keyEnds.end(row) &- start)
@@ -106,7 +106,7 @@ struct BlockView {
     func lowerBound(_ key: UnsafeRawBufferPointer) -> Int {
         let shared = min(prefix.count, key.count)
         let order = compare(prefix, UnsafeRawBufferPointer(rebasing: key[..<shared]))
-        // Here `order` compares the prefix with as much of the key: a longer prefix of an equal start is greater.
+        // If the key is a proper prefix of the block's prefix, `order` is positive too.
         if order > 0 { return 0 }
         if order < 0 { return count }
         let rest = UnsafeRawBufferPointer(rebasing: key[prefix.count...])
@@ -153,7 +153,7 @@ private struct BlockEnds {
     @inline(__always)
     func start(_ row: Int) -> Int { row == 0 ? 0 : end(row &- 1) }
 
-    /// The last end, or nil when the column ever falls.
+    /// The last end offset, or nil if the offsets decrease or overflow.
     func last(rows: Int, isKnown: Bool) -> Int? {
         if width == 0 {
             let product = evenSize.multipliedReportingOverflow(by: rows)

@@ -1,5 +1,5 @@
-// Gathers a table's index while its data blocks are written: a separator and a place for each. At the end it becomes
-// one block, or parts with an index of their own when it is large.
+// Collects a separator key and a block handle for each data block of a table. The result is one index block or, if it
+// is large, several parts with a top-level index.
 import Base
 
 struct IndexBuilder {
@@ -7,7 +7,7 @@ struct IndexBuilder {
     private var keyEnds: [Int] = []
     private var handles: [BlockHandle] = []
 
-    /// Bytes of the value of a row that names a part: its place, and the number of data blocks up to its end.
+    /// The size of a top-level value: the part's handle and the number of data blocks up to the part's end.
     static let partValueBytes = BlockHandle.encodedBytes + 4
 
     var rows: Range<Int> { handles.indices }
@@ -44,7 +44,7 @@ struct IndexBuilder {
         return output
     }
 
-    /// The rows cut into runs of about so many bytes, each at least one row.
+    /// Splits the rows into ranges of about `bytes` bytes, each with at least one row.
     func parts(of bytes: Int) -> [Range<Int>] {
         var parts: [Range<Int>] = []
         var start = 0

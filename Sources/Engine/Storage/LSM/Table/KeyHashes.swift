@@ -1,8 +1,8 @@
-// The hashes of a table's keys, gathered for its filter. In pieces: one array that doubles would take three times the
-// memory of what it holds while it grows.
+// Collects the key hashes for a table's filter. They are stored in chunks, because a single array needs three times the
+// size of its content while it doubles.
 
 struct KeyHashes {
-    /// Each of ``pieceCount`` hashes but the last.
+    /// Every chunk except the last holds `pieceCount` hashes.
     private(set) var pieces: [[UInt64]] = []
     private(set) var count = 0
 

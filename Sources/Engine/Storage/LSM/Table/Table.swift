@@ -23,7 +23,7 @@ final class Table: Sendable {
     private let partsEnd: UInt64
 
     private let cache: BlockCache?
-    /// Who gives the blocks' memory.
+    /// The allocator of the blocks' memory.
     var allocator: AllocatorKind { cache?.allocator ?? .system }
 
     /// Opens a table and checks footer, index, filter and that the file is the one the manifest means.
@@ -126,7 +126,7 @@ final class Table: Sendable {
     /// A data block, from the cache or else read and checked.
     /// - Parameters:
     ///   - keeping: put it into the cache; compactions don't, as they read everything once.
-    ///   - walk: what the caller holds of this or another table.
+    ///   - walk: the index part that the caller has pinned, from this table or another.
     func readBlock(_ number: Int, keeping: Bool, _ walk: inout TableWalk) throws(StorageError) -> BlockPin {
         let handle = try handle(number, keeping: keeping, &walk)
         if keeping { return try pin(handle, .data, number) }
@@ -183,7 +183,7 @@ final class Table: Sendable {
         if let pin = cache?.pin(table: identity.number, offset: handle.offset) { return pin }
         let block = try BlockBuffer(reading: handle, kind: kind, from: file, identity: identity, allocator: allocator)
         guard let cache else { return BlockPin(owning: block.take()) }
-        // What contradicts itself must not be met again as known.
+        // Validate before caching: a cache hit skips this check.
         guard BlockView(block.bytes) != nil else { throw contradiction(kind, number) }
         return cache.insert(
             block.take(), table: identity.number, offset: handle.offset, isHigh: kind == .indexPart)
@@ -201,7 +201,7 @@ final class Table: Sendable {
 
     func mayContain(_ hash: UInt64) -> Bool { filter.value.mayContain(hash) }
 
-    /// The block that can hold `key`; nil when the cache has it, or nothing can be kept.
+    /// The block that can hold `key`; nil if there is none, if it is cached, or if the table has no cache.
     func missingBlock(_ key: UnsafeRawBufferPointer) throws(StorageError) -> BlockRead? {
         guard let cache else { return nil }
         var walk = TableWalk()
@@ -212,7 +212,7 @@ final class Table: Sendable {
         return BlockRead(table: self, number: number, handle: handle)
     }
 
-    /// Puts a block that was read with others into the cache. One that is damaged is left to who reads it alone.
+    /// Caches a prefetched block. Drops a damaged one: the later lookup rereads it and reports the error.
     func keep(_ memory: UnsafeMutableRawBufferPointer, count: Int, of read: BlockRead) {
         guard let cache else { return UnsafeRawBufferPointer(memory).freeBlock() }
         do throws(StorageError) {

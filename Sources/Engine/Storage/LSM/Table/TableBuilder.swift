@@ -9,7 +9,7 @@ struct TableOptions: Hashable, Sendable {
     /// Bytes of a data block before its trailer; a single larger entry makes a larger block.
     var blockBytes: Int
     var bloomBitsPerKey: Int
-    /// Of data blocks; a block that it does not make smaller by an eighth stays as it is.
+    /// Applies to data blocks. A block that shrinks by less than 1/8 is stored uncompressed.
     var compression = BlockCompression.none
     /// An index that would be larger is cut into parts of ``blockBytes`` with an index of their own.
     var indexBytes = 128 << 10
@@ -38,7 +38,7 @@ struct TableBuilder: ~Copyable {
     private var properties = TableProperties()
     private var rangeDeletes: [RangeTombstone] = []
 
-    /// Bytes gathered before one write call.
+    /// Bytes buffered before one write call.
     private static let writeBytes = 1 << 20
 
     init(file: any File, identity: TableIdentity, options: TableOptions) {
@@ -57,7 +57,7 @@ struct TableBuilder: ~Copyable {
     }
 
     /// Adds one version. Keys ascend, versions of one key descend.
-    /// - Throws: corruption when they don't: tables that a checksum vouches for can still be wrong in this.
+    /// - Throws: corruption if they don't. An input table can be out of order despite valid checksums.
     mutating func add(
         key: UnsafeRawBufferPointer, trailer: UInt64, value: UnsafeRawBufferPointer
     ) throws(StorageError) {

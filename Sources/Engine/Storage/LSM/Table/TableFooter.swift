@@ -4,7 +4,7 @@ internal import CEngine
 
 /// Which table of which store: mixed into every block's checksum.
 struct TableIdentity: Hashable, Sendable {
-    /// The store's own number, drawn when its folder was made.
+    /// The store's identifier: the `seed` option at the time of its creation.
     var store: UInt64
     /// The file's number.
     var number: UInt64
@@ -93,7 +93,7 @@ struct TableFooter: Hashable {
         self = footer
     }
 
-    /// Numbers above are a damaged field rather than a version to come.
+    /// A higher version number counts as damage, not as a future format.
     private static let versionMax: UInt32 = 1000
 
     private struct Fields {

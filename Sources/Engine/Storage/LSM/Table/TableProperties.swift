@@ -1,4 +1,4 @@
-// What a table says about itself, for the manifest, for people and for the compaction picker. Never needed to read it.
+// A table's statistics and key range, for the manifest, the tools and the compaction picker. Reads don't need them.
 import Base
 
 struct TableProperties: Hashable, Sendable {

@@ -1,5 +1,5 @@
-// What a walk through tables keeps at hand from block to block: the part of a large index that it is in. For one
-// thread. It must go before the cache and the tables do.
+// Keeps the current part of a two-level index pinned between block reads. For one thread. It must not outlive the cache
+// or the tables.
 
 struct TableWalk: ~Copyable {
     /// A part of an index, pinned by `pin`.

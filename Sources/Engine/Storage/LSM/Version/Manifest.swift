@@ -1,7 +1,7 @@
-// The append-only file of version edits, each synced before anything relies on it. A record carries its own position,
-// which promises that everything in front of it was synced: so a broken record with a good one behind it is corruption,
-// and a broken last record is a torn append that nobody was told about. An empty record (the seal) follows each synced
-// one at once, unsynced, so that the last edit has its promise too. It must never guess between the two.
+// The append-only file of version edits. Each edit is synced before anything relies on it, and each record contains its
+// own position. A broken record followed by a valid one is therefore corruption, while a broken last record is a torn,
+// unacknowledged append. An empty, unsynced record (the seal) follows each appended edit as a sync marker, so that
+// damage to the last edit is detected too.
 import Base
 internal import CEngine
 internal import FileIO
@@ -66,12 +66,12 @@ struct Manifest {
             try file.write(bytes: seal, at: position)
             position += UInt64(seal.count)
         } catch {
-            // The edit itself is durable, so this is no failure of the caller's; only nothing may follow in this file.
+            // The edit is durable, so the caller sees no error. But nothing more may be appended to this file.
             lacksSeal = true
         }
     }
 
-    /// True when most of the file is history.
+    /// True if a seal is missing, or the file exceeds both 1 MiB and five times its first record.
     var wantsRewrite: Bool {
         lacksSeal || position > Self.rewriteBytes && position > 5 * snapshotBytes
     }
@@ -99,7 +99,7 @@ struct Manifest {
 
 // Reading a manifest back.
 extension Manifest {
-    /// Sums up a manifest's edits.
+    /// Replays a manifest's edits.
     /// - Throws: ``StorageError/corruption(path:position:detail:)`` unless the file is whole up to a torn last append;
     ///   ``StorageError/unsupportedVersion(path:found:supported:)``.
     static func load(
@@ -166,7 +166,7 @@ extension Manifest {
         return position + headerBytes..<end
     }
 
-    /// Refuses when a good record lies behind the broken one: that one promised that all before it was synced.
+    /// Throws if a valid record follows the broken one, because the damage is then not a torn tail.
     private static func checkTornTail(
         _ bytes: [UInt8], from position: Int, number: UInt64, path: String
     ) throws(StorageError) {

@@ -1,4 +1,4 @@
-// The names of the files in a store's folder, and CURRENT, the one file that says which manifest counts.
+// The names of the files in a store's folder, and CURRENT, the file that names the active manifest.
 internal import CEngine
 internal import FileIO
 
@@ -57,7 +57,7 @@ enum CurrentFile {
         return digits + Array(" \(strata_crc32c(0, digits, digits.count))\n".utf8)
     }
 
-    /// The number of the manifest that counts, or nil when there is no CURRENT.
+    /// The active manifest's number, or nil if there is no CURRENT.
     static func read(directory: String, fileSystem: any FileSystem) throws(StorageError) -> UInt64? {
         let path = directory + "/" + StoreFile.current.name
         let bytes = try disk { () throws(FileIOError) in try fileSystem.readFile(path) }

@@ -16,7 +16,7 @@ final class Version: Sendable {
     private let sizes: [UInt64]
     /// Bytes of all indexes and filters.
     let pinnedBytes: Int
-    /// Of the tables that have any.
+    /// The range deletes of all tables.
     let rangeDeletes: [RangeTombstones]
 
     init(levels: [[Table]]) {

@@ -122,7 +122,7 @@ struct ManifestState: Hashable {
         tables.append(contentsOf: edit.added)
     }
 
-    /// What no store can have come to, whatever the checksums say; nil when there is nothing of that.
+    /// Describes an inconsistency that no valid store can have, even if the checksums match; nil if there is none.
     var contradiction: String? {
         guard nextNumber < StorageLimits.countMax, applied.index < StorageLimits.countMax,
             lastSequence <= SkipList.sequenceMax
@@ -149,7 +149,7 @@ struct ManifestState: Hashable {
         return nil
     }
 
-    /// One edit that says it all.
+    /// The whole state as a single edit.
     var snapshot: VersionEdit {
         var edit = VersionEdit()
         edit.format = VersionEdit.Format(version: VersionEdit.formatVersion, store: store)
