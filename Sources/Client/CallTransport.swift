@@ -1,6 +1,6 @@
-// All calls to one server, over as many connections as they need. HTTP/2 lets a server bound the calls that are open on
-// one connection, mostly to 100; a call beyond waits inside of the connection, where cancelling it breaks the
-// transport. So no connection here ever has that many.
+// Spreads the calls to one server over as many connections as they need. An HTTP/2 server limits the open calls per
+// connection, usually to 100. A further call waits inside the connection, and cancelling it there breaks the transport.
+// So another connection is opened before that limit is reached.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import Synchronization
@@ -9,9 +9,9 @@ final class CallTransport: ClientTransport {
     typealias Connection = HTTP2ClientTransport.Posix
     typealias Bytes = Connection.Bytes
 
-    /// Calls of one connection: RFC 9113 asks servers to allow 100 at least.
+    /// The most calls per connection. RFC 9113 asks servers to allow at least 100.
     static let callsMax = 90
-    /// Connections to one server; with more calls than they carry, the calls are spread evenly.
+    /// The most connections to one server. When all are full, further calls are spread evenly.
     static let connectionsMax = 32
 
     private struct State {
@@ -41,7 +41,6 @@ final class CallTransport: ClientTransport {
         newConnection.yield(first)
     }
 
-    /// How many connections there are.
     var connectionCount: Int { state.withLock { $0.connections.count } }
 
     var retryThrottle: RetryThrottle? { first.retryThrottle }
@@ -84,7 +83,7 @@ final class CallTransport: ClientTransport {
         }
     }
 
-    /// Takes a place on the first connection that has room, or on a new one.
+    /// Assigns a call to the first connection that has room, or to a new connection.
     private func enter() throws -> (place: Int, Connection) {
         try state.withLock { state in
             var place = state.calls.firstIndex { $0 < Self.callsMax }

@@ -1,10 +1,10 @@
-// Why a request failed, in the only distinction that lets a caller act rightly: nothing was written, nobody knows, or
-// the request itself is wrong.
+// The client's error. Its code tells the caller whether nothing was written, the outcome is unknown, or the request
+// itself is wrong.
 internal import StrataProtocol
 
 /// A failed request.
 public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// What a caller decides by.
+    /// The kinds of failure.
     public enum Code: Hashable, Sendable {
         /// Nothing was written; retries up to the deadline did not help.
         case unavailable
@@ -16,12 +16,11 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         case unknownTopic
         /// A topic of this name exists already.
         case topicExists
-        /// The asked records were removed, or are not there yet. ``ClientError/nextOffset`` says where reading may go
-        /// on.
+        /// The records were removed or don't exist yet. Reading can resume at ``ClientError/nextOffset``.
         case offsetOutOfRange
-        /// A stored record batch can't be read. ``ClientError/nextOffset`` says where reading may go on.
+        /// A stored record batch can't be read. Reading can resume at ``ClientError/nextOffset``.
         case corruptBatch
-        /// The session or the producer's id that the write belonged to is over: nothing was written by this attempt.
+        /// The session, producer id or group membership has expired. This attempt wrote nothing.
         case sessionExpired
         /// There is no such consumer group.
         case unknownGroup
@@ -39,21 +38,22 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         case closed
     }
 
-    /// What a caller decides by; ``description`` is for people.
+    /// The kind of failure, for programs to act on.
     public var code: Code
     /// What happened and what to do.
     public var description: String
-    /// With ``Code/corruptBatch``, the first offset behind the batch that can't be read; with
-    /// ``Code/offsetOutOfRange``, the nearest one that can be. Nil when the server did not say.
+    /// The offset at which reading can resume; nil if it is not known.
+    ///
+    /// With `corruptBatch` it is the offset after the bad batch; with `offsetOutOfRange`, the nearest readable offset.
     public var nextOffset: UInt64?
 
-    /// An error as the client throws it, with which a program's own handling is tested.
+    /// Creates an error, for example to test a program's error handling.
     public init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description
     }
 
-    /// What the broker answered, or nil for success.
+    /// Converts the broker's error code. Returns nil for success.
     init?(_ code: Strata_V1_ErrorCode, _ message: String) {
         switch code {
         case .errorNone: return nil

@@ -1,27 +1,28 @@
 // The client's limits. Every wait has a deadline, every buffer a bound.
 
-/// How long a client waits, how often it tries, and how much it holds.
+/// The time-outs, limits and security settings of a client.
 public struct ClientOptions: Hashable, Sendable {
-    /// One request with all its retries, the search for a leader and the opening of a session included.
+    /// The time limit for a request, including retries, finding the leader and opening a session.
     public var requestTimeout: Duration = .seconds(10)
-    /// One attempt of a request that may be sent again; then the next server is asked.
+    /// The time limit for one attempt of a repeatable request. After it, the client tries the next server.
     public var attemptTimeout: Duration = .seconds(3)
-    /// Between two attempts of one request.
+    /// The pause between two attempts of a request.
     public var retryPause: Duration = .milliseconds(10)
-    /// How long a server that was silent for two seconds may take to answer a ping; then its connection is ended, and
-    /// the calls on it with it. More helps a client whose own machine is overloaded, and delays the search for another
-    /// server when one is gone without a word.
+    /// How long a server may take to answer a ping before its connection is closed and its calls fail.
+    ///
+    /// The client pings after two seconds of silence. A larger value helps a client on an overloaded machine, but
+    /// delays failover when a server disappears.
     public var pingTimeout: Duration = .seconds(1)
     /// Largest message that is accepted from a server.
     public var responseBytesMax = 16 << 20
-    /// Largest record batch that a pipelined producer sends: a server ends the stream at a message that is too long for
-    /// it.
+    /// The largest record batch that a pipelined producer sends. A server ends the stream if a message is too long.
     public var batchBytesMax = 16 << 20
     /// HTTP/2 flow-control window of each connection and stream.
     public var windowBytes = 8 << 20
 
-    /// Writes of keys belong to a session of the cluster: one whose answer was lost is sent again and applied once.
-    /// Without, such a write fails as ``ClientError/Code/unknown``.
+    /// Whether key writes use a session, so that a write whose response was lost is retried and applied once.
+    ///
+    /// Without a session, such a write fails with ``ClientError/Code/unknown``.
     public var usesSessions = true
 
     /// The certificates for TLS; nil connects in plain text.
@@ -29,6 +30,6 @@ public struct ClientOptions: Hashable, Sendable {
     /// The password or the token that each call carries. Without ``tls`` it is sent only to loopback addresses.
     public var credentials: Credentials?
 
-    /// What suits a server in the same data centre.
+    /// Creates the default options, which suit servers in the same data centre.
     public init() {}
 }

@@ -1,6 +1,6 @@
 // One gRPC client per server address, opened when first needed and kept until the client closes. A server that is
-// down or cut off is tried again within a second; calls to it fail at once meanwhile and go elsewhere. A way that heals
-// is used again within a second too, however long it was cut.
+// down or cut off is tried again within a second, however long the outage has lasted. Meanwhile, calls to it fail at
+// once and go to another server.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import NIOCore
@@ -23,9 +23,8 @@ final class ConnectionPool: Sendable {
         func set() { flag.store(true, ordering: .releasing) }
     }
 
-    /// A connection on which nothing came for so long is asked for a sign of life, which must come within
-    /// ``ClientOptions/pingTimeout``: it may lead to a node that is gone without a word. Servers let clients ask once a
-    /// second.
+    /// A connection is pinged after this much silence, to detect a node that has disappeared. The reply must arrive
+    /// within ``ClientOptions/pingTimeout``. Servers allow one ping per second.
     private static let pingAfter = Duration.seconds(2)
     /// The longest pause before a node that can't be reached is tried again.
     private static let backoffMax = Duration.milliseconds(250)
@@ -33,7 +32,7 @@ final class ConnectionPool: Sendable {
     private static let frameBytesMax = 256 * 1024
     private static let liveness = SocketLiveness(connectTimeout: .milliseconds(700), unacknowledgedMax: .seconds(2))
 
-    /// How long calls under way may keep a closing client.
+    /// How long `close()` waits for calls in flight.
     private static let closeTimeout = Duration.seconds(1)
 
     private struct State {
@@ -88,8 +87,7 @@ final class ConnectionPool: Sendable {
             return entries
         }
         for entry in entries { entry.client.beginGracefulShutdown() }
-        // Not awaited without a limit: a gRPC client whose server died in the same moment may never end its
-        // connections.
+        // Limit the wait: a gRPC client whose server has just died may never end its connections.
         let deadline = ContinuousClock.now + ConnectionPool.closeTimeout
         while entries.contains(where: { !$0.hasEnded.isSet }), ContinuousClock.now < deadline, !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(1))
@@ -97,7 +95,7 @@ final class ConnectionPool: Sendable {
         for entry in entries { entry.running.cancel() }
     }
 
-    /// `host:port`, with loopback for an empty host; an IPv6 address stands in brackets, which are left out.
+    /// Parses `host:port`. An empty host means loopback. The brackets around an IPv6 address are removed.
     static func parse(_ address: String) throws(ClientError) -> (host: String, port: Int) {
         guard let colon = address.lastIndex(of: ":"), let port = UInt16(address[address.index(after: colon)...]),
             port > 0

@@ -1,5 +1,5 @@
-// Who leads which partition, as the servers said last. A guess that is corrected by the answers: a wrong one costs a
-// round trip, never a wrong result.
+// Caches the leader of each partition. Responses correct the cache: a stale entry costs a round trip, but never causes
+// a wrong result.
 internal import Synchronization
 
 final class PartitionRouting: Sendable {
@@ -9,7 +9,7 @@ final class PartitionRouting: Sendable {
     }
 
     private let leaders = Mutex<[Key: String]>([:])
-    /// Topics that somebody is asking the cluster for.
+    /// Topics with a metadata lookup in flight.
     private let asked = Mutex<Set<String>>([])
 
     func leader(_ topic: String, _ partition: UInt32) -> String? {
@@ -21,13 +21,13 @@ final class PartitionRouting: Sendable {
         leaders.withLock { $0[Key(topic: topic, partition: partition)] = address }
     }
 
-    /// Whether the caller is to ask the cluster for a topic, and to say so when it has its answer. False: somebody else
-    /// is asking, whose answer names the leaders of all partitions. Thousands may look for theirs in the same moment.
+    /// Returns true if the caller must look the topic up and then call `endLookup(of:)`, or false if a lookup is in
+    /// flight. One lookup finds the leaders of all partitions, which thousands of tasks may need at once.
     func beginLookup(of topic: String) -> Bool { asked.withLock { $0.insert(topic).inserted } }
 
     func endLookup(of topic: String) { asked.withLock { _ = $0.remove(topic) } }
 
-    /// Returns when nobody is asking for the topic any more.
+    /// Waits until the topic's lookup ends, at most until the deadline.
     func waitForLookup(of topic: String, until deadline: ContinuousClock.Instant) async {
         while asked.withLock({ $0.contains(topic) }), ContinuousClock.now < deadline, !Task.isCancelled {
             // A cancelled sleep ends the wait early.

@@ -7,13 +7,13 @@ internal import Synchronization
 /// the 6.3.1 compiler.
 enum Attempt<Value: Sendable>: Sendable {
     case done(Value)
-    /// Certainly not carried out: another attempt does no harm. `leader` is whom to ask, when the answer said so.
+    /// A retry is safe: the request was not carried out, or is idempotent. `leader` is the response's leader hint.
     case retry(ClientError, leader: String?)
-    /// Over.
+    /// The failure is final.
     case failed(ClientError)
 }
 
-/// Whether a call got as far as the wire. Set when a stream on a live connection was there to write to.
+/// Whether a request may have been sent. Set once the call has a stream on a live connection.
 final class SentFlag: Sendable {
     private let flag = Atomic<Bool>(false)
 
@@ -25,18 +25,18 @@ final class SentFlag: Sendable {
 }
 
 extension StrataClient {
-    /// Metadata of a failed status that a server decided on; without it the failure is the connection's.
+    /// The metadata key of a server's error code. A failure without it comes from the connection.
     static let errorKey = "strata-error"
     static let leaderKey = "strata-leader-address"
 
     /// The least time that is worth another attempt.
     private static let attemptMin = Duration.milliseconds(250)
 
-    /// When a request that begins now must be over.
+    /// The deadline of a request that begins now.
     var newDeadline: ContinuousClock.Instant { .now + options.requestTimeout }
 
-    /// Options of a call that must be over at the deadline of its request.
-    /// - Parameter isRepeatable: the call may be sent again, so that one server may not use up all the time.
+    /// The options for one attempt, which must end by the request's deadline.
+    /// - Parameter isRepeatable: limits the attempt to `attemptTimeout`, so that one server can't use up all the time.
     func callOptions(until deadline: ContinuousClock.Instant, isRepeatable: Bool) -> CallOptions {
         var callOptions = streamOptions
         let left = max(deadline - .now, .zero)
@@ -47,7 +47,7 @@ extension StrataClient {
     /// Runs `attempt` against one endpoint after another, until one succeeds or fails for good, or the deadline comes.
     /// - Parameters:
     ///   - first: where to begin; nil takes the endpoints in turn.
-    ///   - deadline: of the whole; neither an attempt nor a pause goes on behind it.
+    ///   - deadline: limits all attempts and pauses together.
     ///   - isRepeatable: an attempt whose answer is late may be sent to another server.
     func retrying<Value: Sendable>(
         first: String?, until deadline: ContinuousClock.Instant, isRepeatable: Bool = true,
@@ -70,7 +70,7 @@ extension StrataClient {
                 failure = error
                 address = leader ?? anyEndpoint()
             }
-            // An attempt that has hardly any time left would turn "not carried out" into "nobody knows".
+            // An attempt with hardly any time left would turn `unavailable` into `unknown`.
             let shortest = options.retryPause + min(options.requestTimeout / 4, Self.attemptMin)
             guard ContinuousClock.now + shortest < deadline, !Task.isCancelled else { throw failure }
             // A cancelled sleep ends the wait early; the next round then gives up.
@@ -78,7 +78,7 @@ extension StrataClient {
         }
     }
 
-    /// What a failed call means.
+    /// Decides whether a failed call can be retried.
     /// - Parameters:
     ///   - wasSent: the request may have reached a server.
     ///   - isIdempotent: doing it twice does no harm.
@@ -110,7 +110,7 @@ extension StrataClient {
         return .failed(ClientError(.unknown, "\(text); the request may have been carried out"))
     }
 
-    /// What a server decided about a call, if it was a server that failed it.
+    /// Classifies a failure by the server's error code. Returns nil if there is no such code.
     private func decided<Value: Sendable>(
         _ error: RPCError, from address: String, isIdempotent: Bool
     ) -> Attempt<Value>? {
@@ -119,7 +119,7 @@ extension StrataClient {
             var failure = ClientError(code, error.message)
         else { return nil }
         let isRetryable = failure.code == .unavailable || failure.code == .unknown && isIdempotent
-        // Which server it was matters only while another one may answer differently.
+        // Name the server only if another server may answer differently.
         if isRetryable || failure.code == .storage { failure.description = "\(address): \(error.message)" }
         let leader = error.metadata[stringValues: StrataClient.leaderKey].first { _ in true }
         return isRetryable ? .retry(failure, leader: leader) : .failed(failure)

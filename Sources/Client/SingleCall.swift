@@ -1,11 +1,11 @@
-// One request message, one response message, and the knowledge whether the request got as far as the wire: what gRPC's
-// unary call does not tell, and what decides whether a write may be retried.
+// A unary call that also reports whether the request may have been sent. That decides whether a write can be retried,
+// and gRPC's own unary call does not report it.
 internal import GRPCCore
 internal import GRPCProtobuf
 internal import SwiftProtobuf
 
 extension GRPCClient {
-    /// A unary call as the wire sees it.
+    /// Sends one request as a client stream, which is a unary call on the wire.
     /// - Parameter sent: set before the first byte can leave.
     func once<Request: Message, Response: Message>(
         _ request: Request, _ method: MethodDescriptor, options: CallOptions, sent: SentFlag

@@ -1,14 +1,13 @@
-// What makes a broken way show, and a healed one be used at once: TCP by itself waits twice as long before each further
-// try to send, so that after a cut of half a minute a connection may stay unused for as long again (RFC 6298).
+// Detects a broken network path quickly, so that a healed path is used at once. TCP doubles its pause before each
+// retransmission (RFC 6298), so after an outage of 30 seconds a connection could stay unused for another 30.
 package import NIOCore
 internal import NIOPosix
 
-/// Options of TCP connections that must not outlive the way they take.
+/// TCP options that close a connection soon after its network path breaks.
 package struct SocketLiveness: Sendable {
-    /// An attempt to connect that is not answered by then is given up, and a new one made: the kernel sends the same
-    /// attempt again after 1, 2, 4 s and so on.
+    /// The time limit for connecting. A new attempt is faster than the kernel's retries after 1, 2, 4 s and so on.
     package var connectTimeout: TimeAmount
-    /// Bytes that the other side has not acknowledged for so long end the connection (`TCP_USER_TIMEOUT`).
+    /// The connection closes if sent bytes stay unacknowledged for this long (`TCP_USER_TIMEOUT`).
     package var unacknowledgedMax: TimeAmount
 
     package init(connectTimeout: TimeAmount, unacknowledgedMax: TimeAmount) {
@@ -16,11 +15,10 @@ package struct SocketLiveness: Sendable {
         self.unacknowledgedMax = unacknowledgedMax
     }
 
-    /// An idle connection is probed after so many seconds, then each second, and ends after so many probes without an
-    /// answer.
+    /// An idle connection is probed after this time, then every second. It closes after `probesMax` unanswered probes.
     static let probeAfterSeconds: CInt = 5
     static let probesMax: CInt = 5
-    /// The longest pause before TCP sends again, where the kernel can be told (`TCP_RTO_MAX_MS`, since Linux 6.15).
+    /// The longest pause before a retransmission (`TCP_RTO_MAX_MS`, since Linux 6.15).
     static let retransmitMilliseconds: CInt = 1000
 
     /// Numbers of tcp(7); the C library has no name for the last.
@@ -32,7 +30,7 @@ package struct SocketLiveness: Sendable {
         static let retransmitMax: CInt = 44
     }
 
-    /// Sets the options. What a kernel does not know is left out: it costs time after a cut and nothing else.
+    /// Sets the options. Options that the kernel does not know are skipped, which only slows recovery from an outage.
     ///
     /// Call it on the channel's event loop before it connects, or once it is accepted.
     package func apply(to channel: any Channel) {
@@ -48,7 +46,7 @@ package struct SocketLiveness: Sendable {
         set(Number.retransmitMax, Self.retransmitMilliseconds)
     }
 
-    /// As ``apply(to:)``, and ends the attempt to connect in time. For channels that are about to connect.
+    /// Sets the options and enforces `connectTimeout`, on a channel that is about to connect.
     package func applyBeforeConnecting(_ channel: any Channel) -> EventLoopFuture<Void> {
         apply(to: channel)
         let loop = channel.eventLoop

@@ -1,36 +1,42 @@
-// Copies of a cluster's groups, as a backup needs them: which file belongs where is the caller's business.
+// Copies a cluster's Raft groups for a backup. The caller decides where the files are stored.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
 internal import SwiftProtobuf
 
-/// What a copy of one group consists of.
+/// The summary of a copy of one Raft group.
 public struct GroupCopy: Sendable {
+    /// One file of the copy.
     public struct File: Hashable, Sendable {
+        /// The file's name within the copy.
         public var name: String
+        /// The size of the file.
         public var byteCount: UInt64
         /// CRC-32C of the whole file.
         public var checksum: UInt32
     }
 
-    /// What wrote the files.
+    /// The name of the files' format.
     public var format: String
-    /// The last entry that the state's files cover, and its term.
+    /// The index of the last entry that the state's files cover.
     public var index: UInt64
+    /// The term of the entry at `index`.
     public var term: UInt64
-    /// Offset of the next record behind that entry.
+    /// The offset of the first record after the entry at `index`.
     public var nextOffset: UInt64
     /// The last entry of the copy.
     public var lastIndex: UInt64
+    /// The files that were copied.
     public var files: [File]
 }
 
 extension StrataClient {
-    /// Copies one group from the member at `address`, with everything that was acknowledged before. Not tried again.
+    /// Copies one group from a member, with all writes that were acknowledged before. The call is not retried.
     /// - Parameters:
-    ///   - group: `controller`, `keyvalue`, or as `partition-16`.
-    ///   - write: gets the bytes of each file in their order. The copy waits for it.
-    /// - Throws: ``ClientError``; ``ClientError/Code/unavailable`` when that member can't now, or has no replica.
+    ///   - group: `controller`, `keyvalue`, or a name like `partition-16`.
+    ///   - address: host:port of the member's gRPC listener.
+    ///   - write: receives the chunks of each file in order. The copy waits for it.
+    /// - Throws: ``ClientError/Code/unavailable`` if the member can't serve the copy now, or has no replica.
     public func copyGroup(
         _ group: String, from address: String,
         write: @escaping @Sendable (_ file: String, _ bytes: [UInt8]) async throws -> Void

@@ -7,14 +7,15 @@ internal import StrataProtocol
 public enum ReadFreshness: Hashable, Sendable {
     /// Sees every write acknowledged before it began.
     case linearizable
-    /// Whatever the asked server has applied.
+    /// Sees the writes that the answering server has applied, which may lag.
     case stale
 }
 
 extension StrataClient {
     /// Stores a value.
-    /// - Parameter isIdempotent: writing the value twice does no harm (nobody else writes the key), so unknown outcomes
-    ///   are retried without a session too.
+    ///
+    /// Set `isIdempotent` if writing twice is harmless, because no other client writes the key. The write then uses no
+    /// session, and is retried even if its outcome is unknown.
     /// - Returns: the store's revision.
     @discardableResult
     public func put(
@@ -33,7 +34,9 @@ extension StrataClient {
         }
     }
 
-    /// Removes a key; a missing one is a success. Removing twice is harmless only if nobody writes in between.
+    /// Removes a key, and succeeds if the key is missing.
+    ///
+    /// Set `isIdempotent` only if no other client writes the key. The call is then retried without a session.
     /// - Returns: the store's revision.
     @discardableResult
     public func delete(_ key: [UInt8], isIdempotent: Bool = false) async throws(ClientError) -> UInt64 {

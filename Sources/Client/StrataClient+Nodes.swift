@@ -1,40 +1,40 @@
-// What single nodes say of themselves, for whoever looks after a cluster.
+// Describes single nodes, for operators.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
 
-/// What one node is, and how far it is in each of its groups.
+/// A node's version, its settings and its progress in each Raft group.
 public struct NodeDetails: Hashable, Sendable {
-    /// How far a node is in one group, as indexes of the group's log.
+    /// A node's progress in one group, as indexes of the group's log.
     public struct Position: Hashable, Sendable {
         /// The newest entry that the node knows to be committed.
         public var committed: UInt64
-        /// The newest entry that it has.
+        /// The newest entry in the node's log.
         public var last: UInt64
 
-        /// A position as a node would tell it.
+        /// Creates a position from the commit index and the last index.
         public init(committed: UInt64, last: UInt64) {
             self.committed = committed
             self.last = last
         }
     }
 
-    /// Of the program, as `Server --version` has it.
+    /// The server's version, as `Server --version` prints it.
     public var version: String
-    /// By the group's number.
+    /// The node's position in each group, by group number.
     public var groups: [UInt64: Position]
     /// The node's clock when it answered, in milliseconds since 1970.
     public var timeMilliseconds: Int64
-    /// What the program was built from; empty when unknown.
+    /// The commit that the server was built from; empty if unknown.
     public var commit: String
-    /// host:port of its listeners, by `grpc`, `http` and `resp`; without those that are closed.
+    /// The host:port of each open listener, by names such as `grpc`, `http` and `resp`.
     public var listeners: [String: String] = [:]
-    /// The position of each switch, such as `backend` and `durability`.
+    /// The value of each option, such as `backend` and `durability`.
     public var switches: [String: String] = [:]
-    /// Writes of keys go to it.
+    /// Whether the node leads the key-value group.
     public var leadsKeys: Bool
 
-    /// A node as it would answer, without listeners and switches.
+    /// Creates a description without listeners and options.
     public init(
         version: String, groups: [UInt64: Position], timeMilliseconds: Int64, commit: String = "",
         leadsKeys: Bool = false

@@ -4,8 +4,9 @@ internal import GRPCCore
 internal import StrataProtocol
 internal import SwiftProtobuf
 
-/// What a producer waits for.
+/// The acknowledgement that a producer waits for.
 public enum Acknowledgement: Hashable, Sendable {
+    /// Waits for no replica (`none`), for the leader (`leader`), or for a majority (`quorum`).
     case none, leader, quorum
 
     var message: Strata_V1_Acks {
@@ -19,9 +20,9 @@ public enum Acknowledgement: Hashable, Sendable {
 
 /// A name and a value that travel with a record.
 public struct RecordHeader: Hashable, Sendable {
-    /// Need not be unique in its record.
+    /// The header's name, which may repeat within a record.
     public var name: String
-    /// Nil is not the same as empty.
+    /// The header's value. Nil differs from an empty value.
     public var value: [UInt8]?
 
     /// A header with any bytes, or none.
@@ -38,13 +39,13 @@ public struct RecordHeader: Hashable, Sendable {
 
 /// A record to be stored.
 public struct OutgoingRecord: Hashable, Sendable {
-    /// Nil for none, which is not the same as an empty one.
+    /// The record's key. Nil means no key, which differs from an empty key.
     public var key: [UInt8]?
-    /// Nil for none, which is not the same as an empty one.
+    /// The record's value. Nil means no value, which differs from an empty value.
     public var value: [UInt8]?
-    /// They are stored and read in this order.
+    /// The headers, which are stored and read in this order.
     public var headers: [RecordHeader]
-    /// Milliseconds since 1970, up to the year 9999; nil for now.
+    /// The record's time in milliseconds since 1970, up to the year 9999; nil for now.
     public var timestampMilliseconds: Int64?
 
     /// A record of any bytes.
@@ -67,13 +68,14 @@ public struct OutgoingRecord: Hashable, Sendable {
 public struct BatchReceipt: Hashable, Sendable {
     /// Offset of its first record; 0 when no acknowledgement was asked for.
     public var baseOffset: UInt64
-    /// Records of the batch.
+    /// The number of records in the batch.
     public var recordCount: UInt32
 }
 
 extension StrataClient {
     /// Appends records as one batch.
-    /// - Parameter isIdempotent: the caller does not mind finding them twice, so unknown outcomes are retried too.
+    ///
+    /// Set `isIdempotent` if duplicates are acceptable. The call is then retried even if its outcome is unknown.
     public func produce(
         topic: String, partition: UInt32, records: [OutgoingRecord], acks: Acknowledgement = .quorum,
         isIdempotent: Bool = false
@@ -95,7 +97,7 @@ extension StrataClient {
         return try await produce(request, topic, partition, acks, isIdempotent)
     }
 
-    /// Appends one Kafka record batch v2, stored as it is but for its offset and epoch.
+    /// Appends one Kafka record batch v2. The broker changes only its offset and epoch.
     public func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acknowledgement = .quorum, isIdempotent: Bool = false
     ) async throws(ClientError) -> BatchReceipt {
@@ -139,7 +141,7 @@ extension StrataClient {
         }
     }
 
-    /// At least 1, because a server takes 0 for its own default.
+    /// Converts a time-out. The result is at least 1, because 0 selects the server's default.
     static func milliseconds(_ duration: Duration) -> UInt32 {
         let (seconds, attoseconds) = min(max(duration, .zero), .milliseconds(Int64(UInt32.max))).components
         return UInt32(clamping: max(seconds * 1000 + attoseconds / 1_000_000_000_000_000, 1))

@@ -16,34 +16,42 @@ public struct PartitionInfo: Hashable, Sendable {
     public var highWatermark: UInt64
     /// Why the node that was asked can't serve its replica, as one sentence; nil when it can.
     public var problem: String?
-    /// The leader itself described it, so that the offsets are the true ones.
+    /// The description comes from the leader, so the offsets are current.
     var isFromLeader: Bool
 }
 
 /// A topic as a server described it.
 public struct TopicInfo: Hashable, Sendable {
+    /// The topic's name.
     public var name: String
-    /// Tells it from another topic that had its name.
+    /// The topic's id, which differs from that of an earlier topic with the same name.
     public var id: UInt64
     /// Replicas that each partition should have; 0: one on every member.
     public var replicationFactor: UInt32
-    /// All settings by name, with the defaults of those that nobody set.
+    /// All settings, including those that have their default value.
     public var settings: [TopicSetting]
+    /// The topic's partitions.
     public var partitions: [PartitionInfo]
 }
 
 /// One setting of a topic.
 public struct TopicSetting: Hashable, Sendable {
+    /// The setting's name, such as `retention.ms`.
     public var name: String
+    /// The value in effect.
     public var value: String
+    /// Whether the value comes from the default.
     public var isDefault: Bool
 }
 
 extension StrataClient {
-    /// Creates a topic; one that exists already is a success unless `failIfExists` is set.
+    /// Creates a topic.
     /// - Parameters:
-    ///   - replicationFactor: replicas of each partition; nil: 3, or as many as there are voting members.
+    ///   - name: the topic's name.
+    ///   - partitions: the number of partitions.
+    ///   - replicationFactor: replicas of each partition. Nil means 3, or all voting members if there are fewer.
     ///   - settings: by name, for example `retention.ms`; see Docs/Topics.md.
+    ///   - failIfExists: throws ``ClientError/Code/topicExists`` for an existing topic, instead of succeeding.
     public func createTopic(
         _ name: String, partitions: UInt32, replicationFactor: UInt32? = nil, settings: [String: String] = [:],
         failIfExists: Bool = false
@@ -69,19 +77,20 @@ extension StrataClient {
                 return .done(())
             }
             let leader = response.hasLeaderHint ? response.leaderHint.address : nil
-            // A creation of unknown outcome may simply be asked for again when an existing topic is a success.
+            // An unknown outcome can be retried if an existing topic counts as success.
             let isRetryable = error.code == .unavailable || error.code == .unknown && !failIfExists
             return isRetryable ? .retry(error, leader: leader) : .failed(error)
         }
     }
 
-    /// The topics with these names, or all.
+    /// Returns the named topics as one server sees them, or all topics if `names` is empty.
     public func topics(_ names: [String] = []) async throws(ClientError) -> [TopicInfo] {
         try await topics(names, until: newDeadline)
     }
 
-    /// The topics with these names, or all, each partition as its leader describes it. Waits for leaders that are just
-    /// being elected, and answers without them when the request's time is over.
+    /// Returns the named topics, or all topics, with each partition described by its leader.
+    ///
+    /// It waits for elections in progress. When the request's time is nearly up, it returns without those leaders.
     public func describeTopics(_ names: [String] = []) async throws(ClientError) -> [TopicInfo] {
         let deadline = newDeadline
         while true {
@@ -97,7 +106,7 @@ extension StrataClient {
         }
     }
 
-    /// Takes over what leaders say of their own partitions.
+    /// Merges the partitions that their leader described into `described`.
     private static func take(_ seen: [TopicInfo], into described: inout [TopicInfo]) {
         for topic in seen {
             guard let place = described.firstIndex(where: { $0.id == topic.id && $0.name == topic.name }) else {
@@ -148,16 +157,16 @@ extension StrataClient {
             })
     }
 
-    /// Where a leader is reached that the server at `asked` named. A node that listens on all addresses of its machine,
-    /// or on any free port, is alone and names itself, by an address that leads nowhere.
+    /// The address of a leader that the server at `asked` named. A wildcard host or port 0 can't be connected to. Only
+    /// a single node reports such an address, for itself, so `asked` is used instead.
     static func address(of leader: Strata_V1_NodeEndpoint, from asked: String) -> String {
         let address = leader.address
         let isNowhere = address.hasPrefix("0.0.0.0:") || address.hasPrefix("[::]:") || address.hasSuffix(":0")
         return isNowhere ? asked : address
     }
 
-    /// Where the leader of a partition is believed to be; asks the cluster when nothing is known.
-    /// - Returns: nil when the partition has no leader now. Any server then tells more.
+    /// Returns the cached address of a partition's leader, or asks the cluster.
+    /// - Returns: nil if no leader is known. The caller may then try any server.
     func leader(
         _ topic: String, _ partition: UInt32, until deadline: ContinuousClock.Instant
     ) async throws(ClientError) -> String? {
@@ -176,7 +185,7 @@ extension StrataClient {
         return found.leader
     }
 
-    /// The offset behind everything that is committed now, as the partition's leader says.
+    /// Fetches the high watermark from the partition's leader.
     func endOffset(
         _ topic: String, _ partition: UInt32, until deadline: ContinuousClock.Instant
     ) async throws(ClientError) -> UInt64 {
@@ -200,7 +209,7 @@ extension StrataClient {
             }
             let leader = Self.address(of: found.leader, from: address)
             self.routing.learn(topic, partition, leader)
-            // What a follower has applied may end before what is committed.
+            // A follower's high watermark may lag.
             guard leader == address else {
                 let text = "\(topic)-\(partition) is led by \(leader), which could not be asked"
                 return .retry(ClientError(.unavailable, text), leader: leader)

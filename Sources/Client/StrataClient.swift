@@ -1,5 +1,6 @@
-// The Swift client of a Strata cluster: topics, records and keys over gRPC. It finds the leaders, retries what
-// certainly was not carried out, and never retries what may have been unless the caller allows it.
+// The Swift client of a Strata cluster: topics, records and keys over gRPC. It finds the leaders and retries requests
+// that certainly were not carried out. It retries a write with an unknown outcome only if the cluster drops duplicates
+// or the caller allows it.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
@@ -16,18 +17,20 @@ internal import Synchronization
 public final class StrataClient: Sendable {
     /// Addresses to begin with, host:port of gRPC listeners; any member will do.
     public let endpoints: [String]
+    /// The options that the client was created with.
     public let options: ClientOptions
 
     let pool: ConnectionPool
     let routing = PartitionRouting()
-    /// The coordinators of consumer groups, each as partition 0 of the group.
+    /// Caches each consumer group's coordinator, under the group's name and partition 0.
     let coordinators = PartitionRouting()
     let commits = CommitQueue()
     let sessions = WriteSessions()
     private let next = Atomic<Int>(0)
 
-    /// Connects to nothing yet.
-    /// - Throws: when there is no endpoint or one is no address, or when credentials would cross a network without TLS.
+    /// Creates a client, which connects on first use.
+    /// - Throws: ``ClientError/Code/invalid`` if `endpoints` is empty or has a malformed address, or if credentials
+    ///   would cross a network without TLS.
     public init(endpoints: [String], options: ClientOptions = ClientOptions()) throws(ClientError) {
         guard !endpoints.isEmpty else {
             throw ClientError(.invalid, "a client needs the address of at least one server")
@@ -41,8 +44,7 @@ public final class StrataClient: Sendable {
         pool = ConnectionPool(options)
     }
 
-    /// Ends the client's sessions with the cluster, as far as that takes a moment, and all connections; requests under
-    /// way fail.
+    /// Closes the client's sessions, waiting at most one second, and then all connections. Unfinished requests fail.
     public func close() async {
         await closeSessions()
         await pool.close()
@@ -62,7 +64,7 @@ public final class StrataClient: Sendable {
         Strata_V1_KeyValue.Client(wrapping: try pool.connection(to: address))
     }
 
-    /// For calls that end when their consumer wants.
+    /// Call options without a time-out, for streams.
     var streamOptions: CallOptions {
         var callOptions = CallOptions.defaults
         callOptions.maxResponseMessageBytes = options.responseBytesMax

@@ -1,5 +1,5 @@
-// Changes of topics after their creation: deletion, more partitions, other settings, other nodes. All of them may be
-// repeated, except the deletion of a topic that somebody makes anew meanwhile.
+// Changes existing topics: deletion, more partitions, settings and placement. Deleting a topic and adding partitions
+// are not retried after an unknown outcome; a second deletion could hit a recreated topic.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
@@ -10,9 +10,9 @@ public struct ReplicaMove: Hashable, Sendable {
     public var topic: String
     /// Number of the partition in its topic, from 0 on.
     public var partition: UInt32
-    /// Names of members, the preferred leader first.
+    /// The members that hold the partition before the move, the preferred leader first.
     public var before: [String]
-    /// As ``before``, once the partition has moved.
+    /// The members that hold the partition after the move, the preferred leader first.
     public var after: [String]
 }
 
@@ -28,8 +28,7 @@ extension StrataClient {
         }
     }
 
-    /// Gives a topic more partitions. Keys may land in other partitions from then on.
-    /// - Parameter count: of all its partitions; more than it has.
+    /// Raises a topic's number of partitions to `count`. Keys may land in other partitions from then on.
     public func addPartitions(to topic: String, count: UInt32) async throws(ClientError) {
         var request = Strata_V1_AddPartitionsRequest()
         request.name = topic
@@ -41,9 +40,8 @@ extension StrataClient {
     }
 
     /// Changes settings of a topic, and its replication factor.
-    /// - Parameters:
-    ///   - settings: by name; an empty value brings the default back.
-    ///   - replicationFactor: nil leaves it.
+    ///
+    /// An empty value in `settings` restores that setting's default. A nil `replicationFactor` keeps the current one.
     public func changeTopic(
         _ name: String, settings: [String: String] = [:], replicationFactor: UInt32? = nil
     ) async throws(ClientError) {
@@ -57,8 +55,7 @@ extension StrataClient {
         }
     }
 
-    /// Removes a partition's records in front of an offset, on all replicas.
-    /// - Parameter offset: the first one that stays; at most the end of the partition, which removes all.
+    /// Removes a partition's records below `offset`, on all replicas. The partition's end offset removes all records.
     /// - Returns: the first offset that is left.
     /// - Throws: ``ClientError/Code/offsetOutOfRange`` when the partition ends before that offset.
     @discardableResult
@@ -76,8 +73,9 @@ extension StrataClient {
         return response.logStartOffset
     }
 
-    /// Gives a partition to these members, the preferred leader first. They fill up in the background.
-    /// - Parameter isDryRun: only fail if that can't be done, or if the server is too old to say so.
+    /// Places a partition on `members`, the preferred leader first. New replicas catch up in the background.
+    ///
+    /// With `isDryRun`, it only checks the placement. A server that is too old for the check fails the call.
     public func place(
         topic: String, partition: UInt32, on members: [String], isDryRun: Bool = false
     ) async throws(ClientError) {
@@ -94,7 +92,7 @@ extension StrataClient {
     }
 
     /// Spreads all replicas evenly over the members; they move in the background.
-    /// - Parameter isDryRun: only say what would move.
+    /// - Parameter isDryRun: returns the moves without making them.
     public func balanceReplicas(isDryRun: Bool) async throws(ClientError) -> [ReplicaMove] {
         var request = Strata_V1_BalanceReplicasRequest()
         request.dryRun = isDryRun

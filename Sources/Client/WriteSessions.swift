@@ -1,25 +1,25 @@
-// The client's sessions with the cluster: they number its writes, so that one whose answer was lost can be sent again
-// and is applied once. A session has few writes under way, so that the cluster never forgets an answer that is still
-// wanted; more writes at a time take more sessions, one opened after the other and never more than a few: the cluster
-// has room for so many, and one more would push another client's out.
+// Sessions number the client's writes, so that a write whose response was lost can be resent and is applied once. Each
+// session has few writes in flight, so that the cluster never forgets a response that is still needed. More concurrent
+// writes open more sessions, one at a time and up to a limit: the cluster's session table is bounded, and a further
+// session could evict another client's.
 internal import GRPCCore
 internal import StrataProtocol
 internal import Synchronization
 
 final class WriteSessions: Sendable {
-    /// Writes under way in one session, and how far apart their numbers may be: half of what the cluster keeps.
+    /// The most writes in flight per session, and the span of their sequences: half of the cluster's window.
     static let writesMax = 32
-    /// Sessions of one client; writes beyond what they take wait.
+    /// The most sessions per client. Writes wait when all sessions are full.
     static let sessionsMax = 32
 
     private struct Session {
         var client: UInt64
         var next: UInt64 = 1
-        /// Numbers under way, ascending.
+        /// The sequences in flight, ascending.
         var open: [UInt64] = []
     }
 
-    /// One write's number.
+    /// The session and the sequence of one write.
     struct Lease: Sendable {
         var client: UInt64
         var sequence: UInt64
@@ -34,12 +34,12 @@ final class WriteSessions: Sendable {
         }
     }
 
-    /// What a write that wants a number has to do.
+    /// The next action of a write that needs a sequence.
     enum Step: Sendable {
         case take(Lease)
-        /// Open a session and say so by ``opened(_:)`` or ``openingFailed()``: nobody else does meanwhile.
+        /// Open a session, then call `opened(_:)` or `openingFailed()`. No other write opens one meanwhile.
         case open
-        /// Wait for a change, seen from this one.
+        /// Wait until `changes` differs from this value.
         case wait(change: UInt64)
         case closed
     }
@@ -53,9 +53,9 @@ final class WriteSessions: Sendable {
         var sessions: [Session] = []
         var isOpening = false
         var isClosed = false
-        /// Opened while the client was being closed; to be ended.
+        /// Sessions that were opened while the client was closing, and must still be closed.
         var leftOver: [UInt64] = []
-        /// Counts what may let a waiter go on.
+        /// Counts the events that may unblock a waiter.
         var changes: UInt64 = 0
         var waiters: [Waiter] = []
         var nextWaiter: UInt64 = 0
@@ -70,12 +70,12 @@ final class WriteSessions: Sendable {
 
     private let state = Mutex(State())
 
-    /// What to do next for a number.
+    /// Leases a sequence, or tells the caller to open a session or to wait.
     func step() -> Step {
         state.withLock { state in
             if state.isClosed { return .closed }
             for place in state.sessions.indices {
-                // No copy of the session: it would make the next line copy what is open.
+                // Don't copy the session: the append below would then copy `open`.
                 let next = state.sessions[place].next
                 let oldest = state.sessions[place].open.first ?? next
                 guard state.sessions[place].open.count < Self.writesMax, next - oldest < UInt64(Self.writesMax) else {
@@ -95,7 +95,7 @@ final class WriteSessions: Sendable {
     /// A session is being opened.
     var isOpening: Bool { state.withLock { $0.isOpening } }
 
-    /// The session that ``Step/open`` asked for is there.
+    /// Adds the session that the caller opened after `Step.open`.
     func opened(_ client: UInt64) {
         change(waking: Self.writesMax) { state in
             state.isOpening = false
@@ -107,12 +107,12 @@ final class WriteSessions: Sendable {
         }
     }
 
-    /// No session could be opened; the next one who waits tries.
+    /// Reports that opening failed, so that the next waiter tries.
     func openingFailed() {
         change(waking: 1) { $0.isOpening = false }
     }
 
-    /// The write is over, one way or the other; it will not be sent again.
+    /// Releases the lease of a write that will not be sent again.
     func finish(_ lease: Lease) {
         change(waking: 1) { state in
             guard let place = state.sessions.firstIndex(where: { $0.client == lease.client }) else { return }
@@ -120,7 +120,7 @@ final class WriteSessions: Sendable {
         }
     }
 
-    /// The session is over.
+    /// Forgets an expired session.
     func drop(_ client: UInt64) {
         change(waking: 1) { $0.sessions.removeAll { $0.client == client } }
     }
@@ -181,7 +181,7 @@ final class WriteSessions: Sendable {
 }
 
 extension StrataClient {
-    /// How long the end of the sessions may keep a client that is being closed.
+    /// How long a closing client waits for its sessions to close.
     static let closeTimeout = Duration.seconds(1)
 
     /// Sends one write until it is answered, in a session unless the options say otherwise.
@@ -227,8 +227,7 @@ extension StrataClient {
                 } catch {
                     let judged: Attempt<Value> = self.judge(
                         error, from: address, wasSent: sent.isSet, isIdempotent: isIdempotent)
-                    // What would be tried again without a session was certainly not carried out: no doubt is left
-                    // behind.
+                    // An attempt that could be retried without a session was certainly not carried out: don't count it.
                     let plain: Attempt<Value> = self.judge(
                         error, from: address, wasSent: sent.isSet, isIdempotent: false)
                     if case .retry = plain { attempts.remove() }
@@ -237,13 +236,13 @@ extension StrataClient {
                 }
             }
         } catch {
-            // Out of time, or refused: the session protects retries, not the one who gives up.
+            // After a time-out or a refusal, an earlier attempt may still have been applied.
             guard session != nil, error.code == .unavailable || error.isRefusal, attempts.value > 0 else { throw error }
             throw ClientError(.unknown, error.description)
         }
     }
 
-    /// A number in a session; opens one when there is none with room and nobody is opening one.
+    /// Leases a sequence. Opens a session if all are full and none is being opened.
     private func lease(until deadline: ContinuousClock.Instant) async throws(ClientError) -> WriteSessions.Lease {
         while true {
             switch sessions.step() {
@@ -268,7 +267,7 @@ extension StrataClient {
     private func openSession(until deadline: ContinuousClock.Instant) async throws(ClientError) -> UInt64 {
         try await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<UInt64> in
             do {
-                // A session that was opened in vain ends by itself.
+                // An unused session expires by itself.
                 return .done(try await self.keyValue(address).openSession(.init(), options: options).client)
             } catch {
                 return self.judge(error, from: address, wasSent: true, isIdempotent: true)
@@ -276,7 +275,7 @@ extension StrataClient {
         }
     }
 
-    /// Ends all sessions, so that they do not take room in the cluster until they are over by themselves.
+    /// Closes all sessions, so that the cluster need not keep them until they expire.
     func closeSessions(within limit: Duration = StrataClient.closeTimeout) async {
         let deadline = ContinuousClock.now + min(options.requestTimeout, limit)
         while true {
@@ -293,7 +292,7 @@ extension StrataClient {
         var request = Strata_V1_CloseSessionRequest()
         request.client = client
         let message = request
-        // A failure is no harm: the session ends by itself.
+        // A failure is harmless: the session expires by itself.
         _ = try? await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<Void> in
             do {
                 _ = try await self.keyValue(address).closeSession(message, options: options)

@@ -1,7 +1,7 @@
-// What the .proto files of this module say, for programs that ask a running server for it.
+// The descriptors of this module's .proto files, for gRPC server reflection.
 
 /// The compiled .proto files.
 public enum ProtocolDescriptors {
-    /// A serialized `google.protobuf.FileDescriptorSet`, each file behind those that it imports.
+    /// A serialized `google.protobuf.FileDescriptorSet` in which each file follows its imports.
     public static var fileSet: [UInt8] { PackageResources.descriptors_binpb }
 }

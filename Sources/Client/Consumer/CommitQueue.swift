@@ -1,6 +1,6 @@
-// Commits of all consumers of one client: those that come while others are under way to the same server travel together
-// in the next call. A consumer alone waits for nobody. Every commit has an answer of its own, and whoever made it
-// decides what that means; none waits for longer than its call may take.
+// Batches the offset commits of a client's consumers. Commits that arrive while calls to the same server are in flight
+// share the next call. A single consumer is not delayed. Each commit gets its own response, which its caller
+// interprets. A call times out at the earliest deadline of its commits.
 internal import GRPCCore
 internal import StrataProtocol
 internal import Synchronization
@@ -15,23 +15,23 @@ final class CommitQueue: Sendable {
     private struct Lane {
         var waiting: [Item] = []
         var callsUnderWay = 0
-        /// The last call carried several commits: whoever made them is about to make more.
+        /// The last call carried several commits, so more are likely to follow.
         var hasCompany = false
     }
 
-    /// Calls to one server at a time: one is answered while the next is on its way.
+    /// The most concurrent calls to one server: one is answered while the next is on its way.
     private static let callsMax = 2
     /// Commits in one call.
     private static let commitsMax = 1_000
-    /// What a call waits for more commits when the last one carried several. Without it the first member that is
-    /// answered would travel alone, and all others would wait for its return.
+    /// How long a call lingers if the last call carried several commits. Otherwise the first member to get its response
+    /// would send its next commit alone, and all others would wait for that call.
     private static let gathering = Duration.milliseconds(1)
 
     /// By the server's address.
     private let lanes = Mutex<[String: Lane]>([:])
 
-    /// Sends a commit with others.
-    /// - Throws: what became of the call, as if the commit had been alone in it.
+    /// Sends a commit as part of a batch.
+    /// - Throws: the error of the shared call.
     func commit(
         _ request: Strata_V1_CommitOffsetsRequest, to server: StrataClient.GroupsClient, at address: String,
         options: CallOptions
@@ -49,7 +49,7 @@ final class CommitQueue: Sendable {
         return try result.get()
     }
 
-    /// Calls the server until nobody waits.
+    /// Calls the server until the queue is empty.
     private func send(to server: StrataClient.GroupsClient, at address: String, _ options: CallOptions) async {
         while true {
             if lanes.withLock({ $0[address]?.hasCompany == true }) { try? await Task.sleep(for: Self.gathering) }
@@ -70,7 +70,7 @@ final class CommitQueue: Sendable {
         }
     }
 
-    /// The commits of the next call; nil ends whoever asks.
+    /// Dequeues the commits for the next call. After nil, the calling task must end.
     private func next(_ address: String) -> [Item]? {
         lanes.withLock { lanes in
             guard var lane = lanes.removeValue(forKey: address) else { return nil }

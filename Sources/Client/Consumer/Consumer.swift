@@ -1,4 +1,4 @@
-// A member of a consumer group, for its reader: records of the partitions that the group gives it, and commits.
+// The public API of a consumer group's member: the records of its assigned partitions, and offset commits.
 
 /// A record with its topic.
 @dynamicMemberLookup
@@ -8,26 +8,28 @@ public struct ConsumedRecord: Hashable, Sendable {
     /// The record, with its partition and offset.
     public var record: IncomingRecord
 
-    /// What the record says of itself: `value`, `key`, `offset`.
+    /// Accesses the record's properties, such as `value`, `key` and `offset`.
     public subscript<Value>(dynamicMember member: KeyPath<IncomingRecord, Value>) -> Value { record[keyPath: member] }
 }
 
 /// The records that a group gives to one of its members; see
 /// ``StrataClient/withConsumer(group:topics:options:_:)``. One task reads it.
 ///
-/// A record counts as processed when the next one is asked for. Partitions come and go while it is read; those that
-/// stay are read on without a pause. After a crash, and when this member is cut off for longer than its session,
-/// another one begins behind the last commit, so that some records are seen twice and none is missed.
+/// A record counts as processed when the next one is requested. A rebalance does not pause the partitions that this
+/// member keeps. If this member crashes or is cut off for longer than its session, another member resumes at the last
+/// commit. Some records are then delivered twice, but none is missed.
 public struct Consumer: AsyncSequence, Sendable {
+    /// A record with its topic.
     public typealias Element = ConsumedRecord
+    /// The error that the iteration throws.
     public typealias Failure = ClientError
 
     let membership: Membership
 
-    /// Call it once: the records go to one reader.
+    /// Creates the iterator. Call it only once: a consumer supports one reader.
     public func makeAsyncIterator() -> Iterator { Iterator(ownership: membership.ownership) }
 
-    /// The reader's place.
+    /// An iterator over the records of the assigned partitions.
     public struct Iterator: AsyncIteratorProtocol {
         let ownership: Ownership
 
@@ -45,8 +47,8 @@ public struct Consumer: AsyncSequence, Sendable {
     }
 
     /// Commits everything that was delivered, the newest record included.
-    /// - Throws: ``ClientError/Code/sessionExpired`` when partitions have gone to others meanwhile: their records come
-    ///   again there.
+    /// - Throws: ``ClientError/Code/sessionExpired`` if partitions have moved to other members meanwhile. Those members
+    ///   receive the uncommitted records again.
     public func commit() async throws(ClientError) {
         try await membership.commit(includesCurrent: true)
         if membership.ownership.takeLoss() {
@@ -57,15 +59,17 @@ public struct Consumer: AsyncSequence, Sendable {
 }
 
 extension StrataClient {
-    /// Joins a consumer group while `body` runs. At its end the offsets of processed records are committed, and the
-    /// partitions go to others at once.
+    /// Joins a consumer group while `body` runs.
+    ///
+    /// Afterwards it commits the processed records, unless ``ConsumerOptions/commitInterval`` is nil, and leaves. The
+    /// partitions move to other members at once, except those of a static member. A topic that does not exist yet is
+    /// read as soon as it is created.
     ///
     /// ```swift
     /// try await client.withConsumer(group: "billing", topics: ["orders"]) { consumer in
     ///     for try await record in consumer { try await bill(record.value) }
     /// }
     /// ```
-    /// - Parameter topics: those that do not exist are read as soon as they do.
     /// - Throws: what `body` throws. The sequence throws ``ClientError/Code/invalid`` when the
     ///   group refuses this member, and ``ClientError/Code/sessionExpired`` when another process has taken its
     ///   ``ConsumerOptions/instanceID``.
@@ -83,7 +87,7 @@ extension StrataClient {
         } catch {
             result = .failure(error)
         }
-        // Also when the task is cancelled: what was processed is committed, within a bounded time.
+        // A new task commits and leaves, within a bounded time, even if this task is cancelled.
         await Task { [isDone] in await membership.leave(running, isDone: isDone) }.value
         return try result.get()
     }

@@ -4,23 +4,23 @@
 public struct ConsumerOptions: Hashable, Sendable {
     /// How long this consumer may be silent before its partitions go to others.
     public var sessionTimeout: Duration = .seconds(10)
-    /// How long the processing of one record may take when its partition goes to another consumer; then this one loses
-    /// all of its partitions.
+    /// The time to finish the current record of a revoked partition. A slower consumer loses all its partitions.
     public var rebalanceTimeout: Duration = .seconds(60)
     /// How often the offsets of processed records are committed; nil: only by ``Consumer/commit()``.
     public var commitInterval: Duration? = .seconds(5)
-    /// Where a partition begins that the group has never committed an offset of.
+    /// Where to begin reading a partition that has no committed offset.
     public var start: ConsumeStart = .earliest
-    /// The name of a static member: one that is restarted under its name within ``sessionTimeout`` gets its partitions
-    /// back, and nobody else's change. Two processes must never have the same.
+    /// The name of a static member. Two processes must never use the same name.
+    ///
+    /// A static member that restarts within `sessionTimeout` gets its partitions back, without a rebalance.
     public var instanceID: String?
-    /// What this consumer is called in descriptions of the group.
+    /// This consumer's name in descriptions of the group.
     public var clientID = ""
-    /// `uniform` or `range`; nil leaves it to the group.
+    /// The partition assignor, `uniform` or `range`; nil lets the group choose.
     public var assignor: String?
-    /// Records that are held ready for each partition.
+    /// The most records that are buffered for each partition.
     public var recordsPerPartitionMax = 1_000
-    /// Any server may answer that holds a partition: see ``ReadOptions/allowsFollowers``.
+    /// Whether followers may serve reads; see ``ReadOptions/allowsFollowers``.
     public var allowsFollowers = false
 
     /// The defaults, which suit most consumers.

@@ -1,25 +1,25 @@
-// The life of one member: heartbeats, partitions that come and go, commits, and a departure. Its one rule is that
-// nobody else may have what it reads: it counts its session from when a heartbeat was sent, which is before the
-// coordinator counts it, and says that it has given a partition up only when its reader is done with it.
+// Runs one member of a consumer group: heartbeats, assignments, commits and leaving. No other member may own a
+// partition that this member reads. So the member counts its session from when it sent a heartbeat, earlier than the
+// coordinator does, and releases a partition only after its reader is done with it.
 internal import GRPCCore
 internal import StrataProtocol
 internal import SwiftProtobuf
 internal import Synchronization
 
 final class Membership: Sendable {
-    /// Share of a time-out that the client allows itself; the rest is for two clocks that don't run alike.
+    /// The fraction of a time-out that the client uses. The rest allows for clock drift.
     private static let safeShare = 0.9
-    /// Between two heartbeats at most: what others give up reaches this member with the next one.
+    /// The longest time between heartbeats. Partitions that others release arrive with the next heartbeat.
     private static let heartbeatIntervalMax = Duration.seconds(1)
-    /// Before a failed heartbeat is tried again.
+    /// The pause before a failed heartbeat, read or commit is retried.
     private static let retryPause = Duration.milliseconds(100)
-    /// The longest that the end of a membership takes.
+    /// The time limit for leaving the group.
     private static let leavingTime = Duration.seconds(3)
 
     private struct State {
-        /// 0: it has to join.
+        /// 0 while the member has not joined.
         var epoch: Int32 = 0
-        /// Commits come one after the other, so that an older one is never the last.
+        /// Commits run in order, so that an older commit never overwrites a newer one.
         var lastCommit: Task<Void, any Error>?
     }
 
@@ -41,7 +41,7 @@ final class Membership: Sendable {
     }
 
     private var epoch: Int32 { state.withLock { $0.epoch } }
-    /// How long one request may take: heartbeats must not wait for it until the session is over.
+    /// The time limit for one request; short, so that it can't delay heartbeats until the session expires.
     private var patience: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
 
     // MARK: heartbeats
@@ -52,7 +52,7 @@ final class Membership: Sendable {
         while !Task.isCancelled, !ownership.isClosed {
             if ownership.isOver { rejoin() }
             if ownership.hasRevoked {
-                // Whoever gets them begins behind this. Without it, it reads a little twice.
+                // The next owner resumes at this commit. If the commit fails, some records are read twice.
                 try? await commit(includesCurrent: false)
                 ownership.dropRevoked()
             }
@@ -61,7 +61,7 @@ final class Membership: Sendable {
         _ = await committing
     }
 
-    /// Everything may belong to others: begins anew.
+    /// Drops all partitions, which other members may own by now, and joins again with the next heartbeat.
     private func rejoin() {
         ownership.loseAll()
         state.withLock { $0.epoch = 0 }
@@ -79,7 +79,7 @@ final class Membership: Sendable {
             return Self.retryPause
         }
         guard !answer.response.hasError else { return refused(answer.response.error) }
-        // Nobody has renewed what was over when the answer came.
+        // A response that arrives too late does not renew the session.
         let end = answer.sent + options.sessionTimeout * Self.safeShare
         guard ContinuousClock.now < end else { return .zero }
         state.withLock { $0.epoch = answer.response.memberEpoch }
@@ -89,7 +89,7 @@ final class Membership: Sendable {
         let new = ownership.assign(
             Set(assigned), until: end, revocationEnd: answer.sent + options.rebalanceTimeout * Self.safeShare)
         if !new.isEmpty { await begin(new) }
-        // Somebody waits for what this member has lost.
+        // Another member is waiting for the revoked partitions.
         if ownership.hasRevoked { return .zero }
         return min(.milliseconds(Int(answer.response.heartbeatIntervalMs)), Self.heartbeatIntervalMax)
     }
@@ -142,7 +142,7 @@ final class Membership: Sendable {
         }
     }
 
-    /// The coordinator does not want this member as it is.
+    /// Handles a refused heartbeat. Returns the time to wait before the next one.
     private func refused(_ error: Strata_V1_GroupError) -> Duration {
         switch error.code {
         case .groupErrorUnknownMemberID, .groupErrorFencedMemberEpoch:
@@ -150,7 +150,7 @@ final class Membership: Sendable {
             return .zero
         case .groupErrorStorage, .groupErrorRequestTimedOut: return Self.retryPause
         default:
-            // It would be refused again; the reader has to know.
+            // A retry would be refused too, so report the error to the reader.
             ownership.loseAll()
             ownership.fail(ClientError(error))
             return options.sessionTimeout
@@ -171,7 +171,7 @@ final class Membership: Sendable {
                 break
             } catch {
                 if error.isRefusal { return ownership.fail(error) }
-                // Without the offsets nothing can be read, and others should not wait for it.
+                // Reading needs the offsets. Stop retrying once other members may have the partitions.
                 if ownership.isOver || Task.isCancelled { return }
             }
         }
@@ -186,7 +186,7 @@ final class Membership: Sendable {
         reading.allowsFollowers = options.allowsFollowers
         reading.bufferBytesMax = 1 << 20
         var start = committed ?? options.start
-        // Known from the first stream on: the offsets of another topic of that name are other records.
+        // Set by the first stream. It detects a recreated topic, whose offsets mean other records.
         var partitionID: UInt64 = 0
         while !Task.isCancelled {
             let position = ConsumePosition(start, of: partitionID)
@@ -200,10 +200,10 @@ final class Membership: Sendable {
             } catch {
                 switch error.code {
                 case .offsetOutOfRange:
-                    // Retention has removed what the group had not read.
+                    // Retention has removed records that the group had not read.
                     start = error.nextOffset.map { .offset($0) } ?? .earliest
                 case .unavailable, .unknown, .storage: break
-                // It was deleted, which the group learns too.
+                // The coordinator learns of a deleted topic too.
                 case .unknownTopic, .closed: return
                 default: return ownership.fail(error)
                 }
@@ -218,7 +218,7 @@ final class Membership: Sendable {
     private func commitRegularly() async {
         guard let interval = options.commitInterval else { return }
         while (try? await Task.sleep(for: interval)) != nil, !ownership.isClosed {
-            // The next one commits the same and more.
+            // If this commit fails, the next one covers its offsets.
             try? await commit(includesCurrent: false)
         }
     }
@@ -262,7 +262,7 @@ final class Membership: Sendable {
                 try await client.commit(message, until: deadline)
                 return ownership.noteCommitted(offsets)
             } catch {
-                // A heartbeat that is under way brings the new epoch.
+                // A heartbeat in flight may bring the new epoch.
                 guard error.code == .sessionExpired, ContinuousClock.now + Self.retryPause < deadline,
                     self.epoch != 0, !ownership.isOver, (try? await Task.sleep(for: Self.retryPause)) != nil,
                     self.epoch != epoch
@@ -271,9 +271,9 @@ final class Membership: Sendable {
         }
     }
 
-    // MARK: the end
+    // MARK: leaving
 
-    /// Commits what was processed and gives everything to the others.
+    /// Commits the processed records, if commits are automatic, and leaves the group.
     /// - Parameter isDone: the reader is done with its newest record too.
     func leave(_ running: Task<Void, Never>, isDone: Bool) async {
         if isDone { ownership.finishCurrent() }

@@ -1,8 +1,8 @@
-// What a member of a consumer group owns, how far it has read, and until when it may. Every record passes through here
-// on its way to the reader: none is delivered of a partition that may be somebody else's. Knows no server and no group.
+// Tracks a member's partitions, its position in each, and when its ownership expires. Every record passes through here,
+// so that none is delivered from a partition that another member may own. This type makes no network calls.
 internal import Synchronization
 
-/// A partition of a topic that has just this id.
+/// A partition. The topic id tells topics of the same name apart.
 struct OwnedPartition: Hashable, Comparable, Sendable {
     var topic: String
     var topicID: UInt64
@@ -15,13 +15,13 @@ struct OwnedPartition: Hashable, Comparable, Sendable {
 
 final class Ownership: Sendable {
     fileprivate struct Slot {
-        /// Records that wait, from `taken` on.
+        /// Buffered records; those from `taken` on are not delivered yet.
         var records: [IncomingRecord] = []
         var taken = 0
-        /// The offset behind the last record that was processed, and what the group knows of it.
+        /// The offset after the last processed record, and the committed offset.
         var processed: UInt64?
         var committed: UInt64?
-        /// It goes to somebody else: nothing more is delivered.
+        /// The partition moves to another member, so no more records are delivered.
         var isRevoked = false
         var reading: Task<Void, Never>?
         var giver: CheckedContinuation<Void, Never>?
@@ -31,21 +31,21 @@ final class Ownership: Sendable {
 
     fileprivate struct State {
         var slots: [OwnedPartition: Slot] = [:]
-        /// Whose turn it is, so that no partition waits behind another.
+        /// The round-robin order of delivery, so that no partition starves.
         var order: [OwnedPartition] = []
         var turn = 0
-        /// The record that the reader has.
+        /// The record that the reader is processing.
         var current: (partition: OwnedPartition, offset: UInt64)?
-        /// Partitions are gone whose newest records the group does not know to be processed.
+        /// Partitions were lost while they had delivered but uncommitted records.
         var hasLostRecords = false
-        /// Until then nobody else reads what is owned.
+        /// The end of the session. Until then no other member reads these partitions.
         var end: ContinuousClock.Instant?
-        /// Until then what is revoked must have been given up.
+        /// The deadline for releasing revoked partitions.
         var revocationEnd: ContinuousClock.Instant?
         var taker: CheckedContinuation<Void, Never>?
         var failure: ClientError?
         var isClosed = false
-        /// Somebody waits for the reader to be done with a revoked partition.
+        /// The heartbeat loop, while it waits in `waitForReader(_:)`.
         var waiter: CheckedContinuation<Void, Never>?
         var mustReport = false
     }
@@ -53,7 +53,7 @@ final class Ownership: Sendable {
     private let recordsMax: Int
     private let state = Mutex(State())
 
-    /// - Parameter recordsMax: records that wait for the reader, of each partition.
+    /// - Parameter recordsMax: the most buffered records per partition.
     init(recordsMax: Int) { self.recordsMax = max(recordsMax, 1) }
 
     // MARK: the reader
@@ -94,7 +94,7 @@ final class Ownership: Sendable {
         return nil
     }
 
-    /// The reader has asked for more, or stopped: it is done with the record that it had.
+    /// Counts the current record as processed.
     func finishCurrent() {
         let waiter = state.withLock { state -> CheckedContinuation<Void, Never>? in
             guard let (partition, offset) = state.current else { return nil }
@@ -115,9 +115,9 @@ final class Ownership: Sendable {
         }?.resume()
     }
 
-    // MARK: those who read partitions
+    // MARK: the fetching tasks
 
-    /// Hands a record over; waits while there are many.
+    /// Enqueues a record. Waits while the partition's buffer is full.
     /// - Returns: false when the partition is no longer owned.
     func offer(_ record: IncomingRecord, of partition: OwnedPartition) async -> Bool {
         while true {
@@ -143,11 +143,11 @@ final class Ownership: Sendable {
 
     // MARK: the group
 
-    /// The group has agreed that these are the member's partitions.
+    /// Adopts an assignment from the coordinator.
     /// - Parameters:
-    ///   - end: until when nobody else reads them.
-    ///   - revocationEnd: until when those that are missing have to be given up.
-    /// - Returns: the new ones, which somebody has to begin to read.
+    ///   - end: the end of the session.
+    ///   - revocationEnd: the deadline for releasing the partitions that are no longer assigned.
+    /// - Returns: the new partitions, which the caller must begin to fetch.
     func assign(
         _ partitions: Set<OwnedPartition>, until end: ContinuousClock.Instant, revocationEnd: ContinuousClock.Instant
     ) -> [OwnedPartition] {
@@ -170,7 +170,7 @@ final class Ownership: Sendable {
         return new
     }
 
-    /// Notes who reads a partition, so that it can be stopped, and from where.
+    /// Registers a partition's committed offset and its fetching task, so that the task can be cancelled.
     func begin(_ partition: OwnedPartition, at offset: UInt64?, _ reading: Task<Void, Never>) {
         let isOwned = state.withLock { state in
             guard state.slots[partition]?.isRevoked == false else { return false }
@@ -181,17 +181,17 @@ final class Ownership: Sendable {
         if !isOwned { reading.cancel() }
     }
 
-    /// Whether the session or the time to give partitions up is over, so that others may have them.
+    /// Whether the session or the revocation deadline has expired, so that other members may own the partitions.
     var isOver: Bool { state.withLock { $0.isOver(at: .now) } }
 
-    /// Whether there are partitions to be given up that the reader is done with.
+    /// Whether the reader is done with any revoked partition.
     var hasRevoked: Bool {
         state.withLock { state in
             state.slots.contains { $0.value.isRevoked && state.current?.partition != $0.key }
         }
     }
 
-    /// Forgets revoked partitions that the reader is done with; commit before.
+    /// Releases the revoked partitions that the reader is done with. Commit first.
     func dropRevoked() {
         state.withLock { state in
             let gone = state.slots.filter { $0.value.isRevoked && state.current?.partition != $0.key }.map(\.key)
@@ -203,7 +203,7 @@ final class Ownership: Sendable {
         }
     }
 
-    /// Gives everything up at once: it belongs to others.
+    /// Drops all partitions at once.
     func loseAll() {
         let slots = state.withLock { state in
             let slots = Array(state.slots.values)
@@ -218,9 +218,9 @@ final class Ownership: Sendable {
         for slot in slots { slot.stop() }
     }
 
-    /// Everything that is owned, in order; what is revoked and not given up yet is among it.
+    /// All owned partitions, sorted, including revoked ones that are not released yet.
     var all: [OwnedPartition] { state.withLock { $0.slots.keys.sorted() } }
-    /// What is read at the moment; nothing once others may have it.
+    /// The partitions being read; empty once the ownership has expired.
     var assigned: [OwnedPartition] {
         state.withLock { state in
             state.isOver(at: .now) ? [] : state.slots.filter { !$0.value.isRevoked }.keys.sorted()
@@ -229,8 +229,8 @@ final class Ownership: Sendable {
 
     // MARK: offsets
 
-    /// What the group does not know yet.
-    /// - Parameter includesCurrent: the reader says that it is done with the record that it has.
+    /// The processed offsets that are not committed yet.
+    /// - Parameter includesCurrent: counts the current record as processed.
     func uncommitted(includesCurrent: Bool) -> [OwnedPartition: UInt64] {
         state.withLock { state in
             if includesCurrent, let (partition, offset) = state.current {
@@ -240,7 +240,7 @@ final class Ownership: Sendable {
         }
     }
 
-    /// Whether delivered records went to others before the group knew that they were processed; true once.
+    /// Returns and clears `hasLostRecords`.
     func takeLoss() -> Bool {
         state.withLock { state in
             defer { state.hasLostRecords = false }
@@ -256,7 +256,7 @@ final class Ownership: Sendable {
 
     // MARK: the end
 
-    /// Waits until the reader is done with a revoked partition, or for so long.
+    /// Waits until the reader is done with a revoked partition, at most for `duration`.
     func waitForReader(_ duration: Duration) async {
         let deadline = ContinuousClock.now + duration
         let timer = Task {
@@ -267,7 +267,7 @@ final class Ownership: Sendable {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let goesOn = state.withLock { state in
-                    // The timer may have woken nobody, because it was faster.
+                    // The timer may have fired before this waiter is registered.
                     let isOver = Task.isCancelled || ContinuousClock.now >= deadline
                     if state.mustReport || state.isClosed || isOver { return true }
                     state.waiter = continuation
@@ -287,7 +287,7 @@ final class Ownership: Sendable {
         }?.resume()
     }
 
-    /// The reader gets this error once.
+    /// Makes every later `next()` throw. The first error wins.
     func fail(_ error: ClientError) {
         state.withLock { $0.failure = $0.failure ?? error }
         wakeTaker()
@@ -316,8 +316,8 @@ extension Ownership.State {
         return now >= min(end, revocationEnd ?? end)
     }
 
-    /// Records of a partition that wait; nil when nothing more is taken of it. Not the slot itself: who changes that
-    /// while somebody holds a copy copies all of its records.
+    /// The number of buffered records; nil if the partition is revoked or not owned. It does not return the slot,
+    /// because changing a slot while a copy exists would copy all its records.
     fileprivate func waiting(of partition: OwnedPartition) -> Int? {
         slots[partition].flatMap { $0.isRevoked ? nil : $0.waiting }
     }
@@ -334,7 +334,7 @@ extension Ownership.State {
             turn = turn + 1 < order.count ? turn + 1 : 0
             let partition = order[turn]
             guard var slot = slots[partition], !slot.isRevoked, slot.waiting > 0 else { continue }
-            // Out of its place while it changes, so that its records are not copied.
+            // Remove the slot while changing it, so that its records are not copied.
             slots[partition] = nil
             let record = slot.records[slot.taken]
             slot.taken += 1
@@ -363,8 +363,8 @@ extension Ownership.State {
         if isLoss { hasLostRecords = true }
     }
 
-    /// Nothing more is delivered of a partition.
-    /// - Returns: what has to be stopped.
+    /// Stops the delivery of a partition.
+    /// - Returns: the old slot, which the caller must stop.
     fileprivate mutating func revoke(_ partition: OwnedPartition) -> [Ownership.Slot] {
         guard let slot = slots[partition] else { return [] }
         slots[partition]?.isRevoked = true

@@ -1,5 +1,5 @@
-// Consumer groups from outside: which there are, who reads what, how far they are behind, and where they go on. A call
-// about one group goes to its coordinator, which any node names.
+// Lists, describes and deletes consumer groups, and reads and resets their offsets. A call about one group goes to its
+// coordinator, whose address any node can give.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
@@ -7,26 +7,26 @@ internal import SwiftProtobuf
 
 /// A consumer group.
 public struct GroupInfo: Hashable, Sendable {
-    /// What its consumers join by.
+    /// The name with which consumers join the group.
     public var name: String
     /// Empty, Stable, Reconciling, PreparingRebalance or CompletingRebalance, as Kafka calls them.
     public var state: String
     /// `consumer`, `classic`, or `simple` for one whose consumers assign partitions to themselves.
     public var type: String
-    /// Members that the coordinator counts now; 0 for a `simple` group.
+    /// The current number of members; 0 for a `simple` group.
     public var memberCount: Int
 }
 
-/// Where a group goes on reading a partition.
+/// The offset at which a group resumes reading a partition.
 public struct GroupOffset: Hashable, Sendable {
     /// Name of the topic.
     public var topic: String
     /// Number of the partition in its topic, from 0 on.
     public var partition: UInt32
-    /// Of the next record to read.
+    /// The offset of the next record to read.
     public var offset: UInt64
 
-    /// A place to go on at.
+    /// Creates an offset for one partition.
     public init(topic: String, partition: UInt32, offset: UInt64) {
         self.topic = topic
         self.partition = partition
@@ -34,7 +34,7 @@ public struct GroupOffset: Hashable, Sendable {
     }
 }
 
-/// A partition that somebody reads.
+/// A partition that is assigned to a member.
 public struct AssignedPartition: Hashable, Comparable, Sendable {
     /// Name of the topic.
     public var topic: String
@@ -47,7 +47,7 @@ public struct AssignedPartition: Hashable, Comparable, Sendable {
         self.partition = partition
     }
 
-    /// By topic, then by number.
+    /// Orders by topic, then by partition number.
     public static func < (left: Self, right: Self) -> Bool {
         (left.topic, left.partition) < (right.topic, right.partition)
     }
@@ -55,15 +55,15 @@ public struct AssignedPartition: Hashable, Comparable, Sendable {
 
 /// A member of a group.
 public struct GroupMemberInfo: Hashable, Sendable {
-    /// What the coordinator calls it.
+    /// The member's id at the coordinator.
     public var id: String
     /// The name of a static member, the same after a restart.
     public var instanceID: String?
     /// The name that the client gave itself.
     public var clientID: String
-    /// Where it calls from.
+    /// The host from which the member connects.
     public var host: String
-    /// Everything that it may read now.
+    /// The partitions that the member may read now.
     public var assignment: [AssignedPartition]
 }
 
@@ -71,17 +71,17 @@ public struct GroupMemberInfo: Hashable, Sendable {
 public struct GroupDetails: Hashable, Sendable {
     /// The group itself.
     public var info: GroupInfo
-    /// How its partitions are divided.
+    /// The name of the assignor that divides the partitions.
     public var assignor: String
-    /// Those that the coordinator counts now.
+    /// The current members.
     public var members: [GroupMemberInfo]
-    /// What the group has committed.
+    /// The committed offsets.
     public var offsets: [GroupOffset]
 }
 
 extension StrataClient {
-    /// All consumer groups by name. Asks one server after another until every coordinator has answered.
-    /// - Throws: ``ClientError/Code/unavailable`` when one of them can't be asked in time.
+    /// Lists all consumer groups, sorted by name. Asks one server after another until every coordinator has answered.
+    /// - Throws: ``ClientError/Code/unavailable`` if a coordinator can't be reached in time.
     public func groups() async throws(ClientError) -> [GroupInfo] {
         let deadline = newDeadline
         var found: [String: GroupInfo] = [:]
@@ -122,7 +122,7 @@ extension StrataClient {
             members: response.members.map { GroupMemberInfo($0) }, offsets: response.offsets.map { GroupOffset($0) })
     }
 
-    /// Where a group goes on reading; empty when it has committed nothing.
+    /// Returns a group's committed offsets; empty if it has committed nothing.
     public func committedOffsets(of group: String) async throws(ClientError) -> [GroupOffset] {
         try await storedOffsets(of: group, until: newDeadline).map { GroupOffset($0) }
     }
@@ -153,7 +153,7 @@ extension StrataClient {
         }
     }
 
-    /// Lets a group go on somewhere else. Partitions that are not named stay where they are.
+    /// Sets a group's committed offsets. Partitions that are not listed keep theirs.
     /// - Throws: ``ClientError/Code/groupInUse`` while it has members.
     public func resetOffsets(of group: String, to offsets: [GroupOffset]) async throws(ClientError) {
         var request = Strata_V1_ResetOffsetsRequest()
@@ -180,8 +180,8 @@ extension StrataClient {
     /// Asks the coordinator of a group.
     /// - Parameters:
     ///   - isRepeatable: doing it twice does no harm.
-    ///   - error: what the response says went wrong.
-    /// - Throws: what the coordinator refused.
+    ///   - error: extracts the error from a response.
+    /// - Throws: the coordinator's error.
     func askCoordinator<Response: Sendable>(
         of group: String, until deadline: ContinuousClock.Instant? = nil, isRepeatable: Bool = true,
         _ call: @escaping @Sendable (GroupsClient, CallOptions) async throws -> Response,
@@ -232,7 +232,7 @@ extension StrataClient {
         }
     }
 
-    /// One attempt. A refusal that is no matter of time or place is a response like others.
+    /// Makes one attempt. A response with an error that no retry can help counts as `.done`.
     func attempt<Response: Sendable>(
         at address: String, isRepeatable: Bool = true, _ call: (GroupsClient) async throws -> Response,
         error: (Response) -> Strata_V1_GroupError?
@@ -254,7 +254,7 @@ extension StrataClient {
 }
 
 extension ClientError {
-    /// What a coordinator refused.
+    /// Converts a coordinator's error.
     init(_ error: Strata_V1_GroupError) {
         let code: Code =
             switch error.code {

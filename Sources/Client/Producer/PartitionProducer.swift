@@ -1,7 +1,7 @@
-// Writes record batches to one partition without waiting for each: a stream to the partition's leader with a bounded
-// number of batches under way. Follows the leader when it changes. A batch that certainly was not written is sent
-// again, byte for byte; one whose fate is not known only if it is numbered, so that the cluster stores it once. After a
-// change of leader batches that are not numbered may land in another order than they were sent.
+// Pipelines record batches to a partition's leader over one stream, with a bounded number in flight, and follows leader
+// changes. A batch that certainly was not written is resent unchanged. A batch with an unknown outcome is resent only
+// if it has a sequence number, so that the cluster stores it once. A leader change may reorder batches without sequence
+// numbers.
 internal import Foundation
 internal import GRPCCore
 internal import StrataProtocol
@@ -10,25 +10,25 @@ internal import Synchronization
 /// A pipelined producer of one partition, for batches that are encoded already. `run` must be running for anything to
 /// be sent. See ``Producer`` for records.
 public final class PartitionProducer: Sendable {
-    /// Called once for each batch, on any thread; must not block.
+    /// Receives the result of each batch, once and on any thread. It must not block.
     public typealias Completion = @Sendable (_ id: UInt64, _ result: Result<BatchReceipt, ClientError>) -> Void
 
     struct Item: Sendable {
-        /// Its place in the order, and its request's id.
+        /// The batch's position in the send order, and its request id.
         var number: UInt64 = 0
         var batch: Data
-        /// The cluster stores it once, however often it is sent.
+        /// The batch has a sequence number, so the cluster drops duplicates.
         var isNumbered: Bool
         var deadline: ContinuousClock.Instant
-        /// When its answer is overdue, once it is under way.
+        /// The deadline of the attempt in flight.
         var answerDue: ContinuousClock.Instant
         /// An earlier attempt may have been carried out.
         var isInDoubt = false
-        /// Why the leader did not take it the last time.
+        /// Why the leader refused the last attempt.
         var refusal: String?
         var completion: @Sendable (Result<BatchReceipt, ClientError>) -> Void
 
-        /// Ends it. Nothing certain can be said of a batch that is in doubt.
+        /// Fails the batch. The error becomes `unknown` if the batch is in doubt.
         func fail(_ error: ClientError) {
             let isCertain = !isInDoubt || error.code == .unknown
             let text = "\(error); an earlier attempt may have been carried out"
@@ -43,9 +43,9 @@ public final class PartitionProducer: Sendable {
         var underWay: [UInt64: Item] = [:]
         var nextNumber: UInt64 = 0
         var isFinished = false
-        /// The stream under way leads to the wrong server or is being given up: it gets no more batches.
+        /// The current stream gets no more batches: it leads to the wrong server, or is being closed.
         var isStreamEnding = false
-        /// Of the stream under way, while it waits for something to send; no items mean its end.
+        /// The stream's writer, while it waits for batches. An empty array ends the stream.
         var feeder: CheckedContinuation<[Item], Never>?
         var senders: [CheckedContinuation<Void, Never>] = []
 
@@ -59,7 +59,7 @@ public final class PartitionProducer: Sendable {
             return item
         }
 
-        /// Items to send together: small ones share a write, which costs more than they do.
+        /// Dequeues the batches for one write. Small batches share a write, whose fixed cost dominates.
         mutating func beginNext(answerWithin attempt: Duration) -> [Item] {
             var (count, bytes) = (0, 0)
             while count < queue.count, count == 0 || bytes + queue[count].batch.count <= PartitionProducer.writeBytesMax
@@ -77,7 +77,7 @@ public final class PartitionProducer: Sendable {
         }
     }
 
-    /// Of batches that share a write to the stream.
+    /// The most bytes of batches that share one write to the stream.
     private static let writeBytesMax = 64 * 1024
 
     private let client: StrataClient
@@ -88,7 +88,7 @@ public final class PartitionProducer: Sendable {
     private let completion: Completion
     private let state = Mutex(State())
 
-    /// - Parameter batchesMax: how many batches may be waiting and under way together.
+    /// Creates a producer that holds at most `batchesMax` batches, queued or in flight.
     public init(
         _ client: StrataClient, topic: String, partition: UInt32, acks: Acknowledgement = .quorum, batchesMax: Int = 16,
         completion: @escaping Completion = { _, _ in }
@@ -102,8 +102,8 @@ public final class PartitionProducer: Sendable {
         self.completion = completion
     }
 
-    /// Takes one record batch (Kafka v2); suspends while the producer is full.
-    /// - Parameter id: the caller's; the completion gets it.
+    /// Enqueues one record batch (Kafka v2), and suspends while the producer is full. The completion receives `id`.
+    /// - Throws: ``ClientError/Code/invalid`` if the batch is too large; ``ClientError/Code/closed`` after `finish()`.
     public func send(_ batch: [UInt8], id: UInt64) async throws(ClientError) {
         guard batch.count <= client.options.batchBytesMax else {
             throw ClientError(
@@ -121,7 +121,7 @@ public final class PartitionProducer: Sendable {
         if !submit(item) { throw Self.finished }
     }
 
-    /// Sends one record batch and waits for its fate.
+    /// Sends one record batch and waits for its outcome.
     /// - Parameter isNumbered: the batch carries a producer's id and a sequence.
     func write(
         _ batch: [UInt8], isNumbered: Bool, until deadline: ContinuousClock.Instant
@@ -154,7 +154,7 @@ public final class PartitionProducer: Sendable {
         return isTaken
     }
 
-    /// No more batches will come; `run` returns when the last one is completed.
+    /// Stops accepting batches. `run()` returns when the last batch is completed.
     public func finish() {
         let (feeder, senders) = state.withLock { state in
             state.isFinished = true
@@ -179,8 +179,9 @@ public final class PartitionProducer: Sendable {
         }
     }
 
-    /// Sends until `finish` was called and every batch is completed, or the task is cancelled; then what is left is
-    /// completed as closed or unknown.
+    /// Sends batches until `finish()` was called and every batch is completed.
+    ///
+    /// If the task is cancelled, the remaining batches fail as `closed` or `unknown`.
     public func run() async {
         while !state.withLock({ $0.isDone }), !Task.isCancelled {
             expire()
@@ -251,7 +252,7 @@ extension PartitionProducer {
             retryOrFail(number, ClientError(.unknown, text))
         }
         if !isClean { client.routing.learn(topic, partition, nil) }
-        // A stream that ended because its server does not lead and knows nobody who does: let them elect.
+        // No leader is known: allow time for an election.
         if client.routing.leader(topic, partition) == nil { await pause() }
     }
 
@@ -321,7 +322,7 @@ extension PartitionProducer {
         }
     }
 
-    /// The next batches for the stream under way; none when that gets no more.
+    /// Waits for the next batches to send. Returns none when the stream must end.
     private func next() async -> [Item] {
         await withTaskCancellationHandler {
             await withCheckedContinuation { (continuation: CheckedContinuation<[Item], Never>) in
@@ -339,7 +340,7 @@ extension PartitionProducer {
         }
     }
 
-    /// Lets the stream under way run out.
+    /// Ends the sending side of the current stream.
     private func endStream() {
         let feeder = state.withLock { state in
             state.isStreamEnding = true
@@ -355,14 +356,14 @@ extension PartitionProducer {
             take(message.requestID)?.completion(.success(receipt))
             return
         }
-        // Who does not lead has no reason of the leader's.
+        // Only a leader's reason is worth reporting.
         let refusal = message.error == .errorNotLeader ? nil : error.description
         guard retryOrFail(message.requestID, error, refusal: refusal) else { return }
         client.routing.learn(topic, partition, message.hasLeaderHint ? message.leaderHint.address : nil)
         endStream()
     }
 
-    /// Lets a batch under way be sent again if that does no harm and may help, or completes it.
+    /// Requeues a batch in flight if a retry is safe and may help. Otherwise fails the batch.
     /// - Returns: true when it will be sent again.
     @discardableResult
     private func retryOrFail(_ number: UInt64, _ error: ClientError, refusal: String? = nil) -> Bool {
@@ -374,7 +375,7 @@ extension PartitionProducer {
             if error.code == .unavailable { item.refusal = refusal }
             state.underWay[number] = nil
             state.putBack(item)
-            // It must not take the batch once more on its way out: nobody would know what became of that.
+            // The closing stream must not resend the batch, because the outcome would be unknown.
             state.isStreamEnding = true
             return true
         }
@@ -382,7 +383,7 @@ extension PartitionProducer {
         return isRetried
     }
 
-    /// A batch under way that is answered; lets the next sender in.
+    /// Removes an answered batch and resumes the next waiting sender.
     private func take(_ number: UInt64) -> Item? {
         let (item, sender) = state.withLock { state -> (Item?, CheckedContinuation<Void, Never>?) in
             guard let item = state.underWay.removeValue(forKey: number) else { return (nil, nil) }
@@ -392,7 +393,7 @@ extension PartitionProducer {
         return item
     }
 
-    /// After a failure; ends early when the time of a waiting batch is over, or when the task is cancelled.
+    /// Pauses after a failure. Ends early if a queued batch expires or the task is cancelled.
     private func pause() async {
         let end = ContinuousClock.now + client.options.retryPause
         let due = state.withLock { $0.queue.map(\.deadline).min() } ?? end

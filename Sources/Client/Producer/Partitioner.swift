@@ -1,6 +1,6 @@
-// Which partition a record goes to. Keys land where Kafka's default partitioner puts them, so that producers of both
-// kinds can share a topic. It must never depend on anything but the key, the number of partitions, and for records
-// without a key on what was sent before.
+// Chooses a record's partition. Keys land where Kafka's default partitioner puts them, so that Strata and Kafka
+// producers can share a topic. The choice may depend only on the key, the number of partitions and, for records without
+// a key, the records sent before.
 
 /// Chooses the partition of a record that names none.
 public enum Partitioner: Hashable, Sendable, CaseIterable {
@@ -9,11 +9,11 @@ public enum Partitioner: Hashable, Sendable, CaseIterable {
     case keyHash
     /// Each record goes to the next partition, whatever its key.
     case roundRobin
-    /// Records go to one partition until a batch is filled, then to the next one, whatever their keys: fewer, larger
-    /// batches than ``roundRobin``.
+    /// Records go to one partition for 1 MiB, then to the next, whatever their keys. This gives fewer and larger
+    /// batches than ``Partitioner/roundRobin``.
     case sticky
 
-    /// The partition of a key among `count` partitions, at least 1.
+    /// Returns the partition of a key. `count` is the number of partitions and must be at least 1.
     ///
     /// The same as `toPositive(murmur2(key)) % count` in Kafka's `BuiltInPartitioner`.
     public static func partition(ofKey key: some Collection<UInt8>, among count: UInt32) -> UInt32 {
@@ -46,10 +46,10 @@ public enum Partitioner: Hashable, Sendable, CaseIterable {
     }
 }
 
-/// A partitioner's memory for one topic.
+/// A partitioner's state for one topic.
 struct PartitionChooser {
-    /// Bytes after which records without a key go to the next partition. Several batches: what many senders wait for
-    /// together takes two ways to the disks at each change, not one.
+    /// Bytes after which records without a key go to the next partition. This is several batches, because each change
+    /// splits the records of concurrent senders over two disk writes.
     static let stickyBytes = 1024 * 1024
 
     private let partitioner: Partitioner
@@ -62,9 +62,7 @@ struct PartitionChooser {
         current = first
     }
 
-    /// - Parameters:
-    ///   - byteCount: of the record.
-    ///   - count: of the topic's partitions, at least 1.
+    /// Chooses among `count` partitions, at least 1, for a record of `byteCount` bytes.
     mutating func choose(key: [UInt8]?, byteCount: Int, among count: UInt32) -> UInt32 {
         if partitioner == .keyHash, let key { return Partitioner.partition(ofKey: key, among: count) }
         if partitioner == .roundRobin || bytesLeft <= 0 {

@@ -1,12 +1,12 @@
-// The promise that a record's fate will be known: one object for all records of a batch, so that a million pending
-// records are not a million objects. It is always kept, at the latest when the request's time is over.
+// A future for a record's outcome. All records of a batch share one object, to avoid an allocation per record. It
+// always completes, at the latest when the request times out.
 internal import Synchronization
 
 /// Where a record landed.
 public struct RecordReceipt: Hashable, Sendable {
-    /// From 0.
+    /// The number of the partition, from 0.
     public var partition: UInt32
-    /// Its place in the partition; nil with ``Acknowledgement/none``, which waits for nothing.
+    /// The record's offset; nil with ``Acknowledgement/none``.
     public var offset: UInt64?
 }
 
@@ -27,7 +27,7 @@ public struct PendingReceipt: Sendable {
     }
 }
 
-/// What became of one batch.
+/// The outcome of one batch.
 final class BatchFate: Sendable {
     /// The first record's offset, if it is known.
     typealias Outcome = Result<UInt64?, ClientError>
@@ -41,7 +41,7 @@ final class BatchFate: Sendable {
 
     var result: Outcome {
         get async {
-            // Unsafe, because a checked one costs an object for each record; it is resumed here or in ``settle(_:)``.
+            // A checked continuation would allocate for each record. This one is resumed here or in `settle(_:)`.
             await withUnsafeContinuation { continuation in
                 let known = state.withLock { state -> Outcome? in
                     if state.outcome == nil { state.waiters.append(continuation) }
@@ -52,7 +52,7 @@ final class BatchFate: Sendable {
         }
     }
 
-    /// Tells everybody who waits, and those who ask later. Once.
+    /// Stores the outcome and resumes all waiters. Call it once.
     func settle(_ outcome: Outcome) {
         let waiters = state.withLock { state in
             state.outcome = outcome

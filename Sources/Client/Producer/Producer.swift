@@ -1,6 +1,6 @@
-// Writes records to any number of topics: chooses their partitions, gathers them in batches, and sends each partition's
-// batches one after another to whoever leads it. A record is stored once and in order, however often the way to the
-// broker breaks; when that can't be known any more, its receipt says so.
+// Writes records to any number of topics: chooses their partitions, collects them in batches, and sends each
+// partition's batches in order to its leader. With the default options a record is stored once and in order, however
+// often the connection breaks. If the outcome is unknown, the receipt says so.
 internal import Glibc
 internal import Synchronization
 
@@ -13,12 +13,12 @@ internal import Synchronization
 /// }
 /// ```
 ///
-/// Send from many tasks at a time, or use ``enqueue(_:to:partition:)``: one task that waits for each record alone gets
-/// one record a round trip.
+/// Send from many tasks at a time, or use ``Producer/enqueue(_:to:partition:)``. A single task that awaits each record
+/// sends only one record per round trip.
 public final class Producer: Sendable {
     private struct Topic {
         var partitionCount: UInt32
-        /// More partitions may have been added since.
+        /// When the count was fetched. Partitions may have been added since.
         var seenAt: ContinuousClock.Instant
         var chooser: PartitionChooser
         var lanes: [UInt32: ProducerLane] = [:]
@@ -26,7 +26,7 @@ public final class Producer: Sendable {
 
     private struct State {
         var topics: [String: Topic] = [:]
-        /// Under way, one a topic however many records wait for it: each call would take a stream of the connection.
+        /// Lookups in flight. Records share one per topic, because each call takes a stream of the connection.
         var lookUps: [String: Task<Result<UInt32, ClientError>, Never>] = [:]
         var isFinished = false
     }
@@ -38,9 +38,9 @@ public final class Producer: Sendable {
         case finished
     }
 
-    /// How long the number of a topic's partitions is believed.
+    /// How long a topic's partition count is cached.
     private static let partitionsAge = Duration.seconds(60)
-    /// The last millisecond of the year 9999, as the broker takes it.
+    /// The latest timestamp that the broker accepts: the last millisecond of the year 9999.
     private static let timestampMax: Int64 = 253_402_300_799_999
 
     private let client: StrataClient
@@ -60,8 +60,7 @@ public final class Producer: Sendable {
         (lanes, newLane) = AsyncStream.makeStream()
     }
 
-    /// Sends a record and waits until it is stored.
-    /// - Parameter partition: nil lets the partitioner choose.
+    /// Sends a record and waits until it is stored. If `partition` is nil, the partitioner chooses one.
     /// - Throws: ``ClientError/Code/unknown`` when the record may or may not have been stored; every other code when it
     ///   certainly was not.
     @discardableResult
@@ -71,9 +70,10 @@ public final class Producer: Sendable {
         try await enqueue(record, to: topic, partition: partition).receipt
     }
 
-    /// Takes a record to be sent. Suspends while the producer holds ``ProducerOptions/bufferBytesMax`` bytes.
-    /// - Parameter partition: nil lets the partitioner choose.
-    /// - Returns: what to wait on for the record's fate. A receipt that nobody asks for hides a failure.
+    /// Enqueues a record without waiting for the broker. If `partition` is nil, the partitioner chooses one.
+    ///
+    /// Suspends while the producer holds ``ProducerOptions/bufferBytesMax`` bytes.
+    /// - Returns: the pending receipt. A failure goes unnoticed unless the caller awaits it.
     public func enqueue(
         _ record: OutgoingRecord, to topic: String, partition: UInt32? = nil
     ) async throws(ClientError) -> PendingReceipt {
@@ -83,8 +83,8 @@ public final class Producer: Sendable {
             throw ClientError(
                 .invalid, "a record has the time \(timestamp); give milliseconds since 1970, or nil for now")
         }
-        // A call of an asynchronous function costs as much as the rest, and so does a lock for which others wait:
-        // nearly every record gets by without the one and with the other once.
+        // An async call or a contended lock costs as much as the rest of this function. The common path makes no async
+        // call and locks `state` once.
         var way = way(topic, partition, record, bytes)
         while case .unknown = way {
             try await learnPartitions(of: topic, including: partition)
@@ -110,9 +110,9 @@ public final class Producer: Sendable {
         }
     }
 
-    /// At most so many bytes of a batch.
+    /// An upper bound for the record's encoded size. Throws if the record can't fit into a batch.
     private func byteCount(of record: OutgoingRecord) throws(ClientError) -> Int {
-        // Seven numbers of a record and two of each header, at their longest; a batch has a header of its own.
+        // A record has seven numeric fields and each header two, at their longest. 64 is for the batch header.
         var bytes = 40 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
         for header in record.headers { bytes += 10 + header.name.utf8.count + (header.value?.count ?? 0) }
         guard bytes <= client.options.batchBytesMax - 64 else {
@@ -130,7 +130,7 @@ public final class Producer: Sendable {
         do throws(ClientError) {
             count = try await lookUp(topic).value.get()
         } catch {
-            // The old number does for a while.
+            // Keep using the cached count while the cluster is unavailable.
             guard let known, partition ?? 0 < known, error.code == .unavailable else { throw error }
             count = known
         }
@@ -147,7 +147,7 @@ public final class Producer: Sendable {
         }
     }
 
-    /// Asks for the number of the topic's partitions, or joins whoever asks already.
+    /// Fetches the topic's partition count, or joins the lookup in flight.
     private func lookUp(_ topic: String) -> Task<Result<UInt32, ClientError>, Never> {
         state.withLock { state in
             if let underWay = state.lookUps[topic] { return underWay }
@@ -167,7 +167,7 @@ public final class Producer: Sendable {
         }
     }
 
-    /// The way of a record whose topic was looked up not long ago.
+    /// Finds or creates the record's lane, using only the cached partition count.
     private func way(_ topic: String, _ partition: UInt32?, _ record: OutgoingRecord, _ bytes: Int) -> Way {
         let oldest = ContinuousClock.now - Self.partitionsAge
         return state.withLock { state in
@@ -196,9 +196,9 @@ public final class Producer: Sendable {
         return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
     }
 
-    // MARK: its life
+    // MARK: lifecycle
 
-    /// Sends until ``finish()`` was called and every record's fate is known, or the task is cancelled.
+    /// Sends until `finish()` was called and every record has an outcome, or the task is cancelled.
     func run() async {
         await withDiscardingTaskGroup { group in
             for await lane in lanes { group.addTask { await lane.run() } }
@@ -220,9 +220,9 @@ public final class Producer: Sendable {
 }
 
 extension StrataClient {
-    /// Runs `body` with a producer, and returns when the fate of every record that it took is known.
+    /// Runs `body` with a producer, and returns when every enqueued record has an outcome.
     ///
-    /// Cancelling the task ends the producer at once; what it held fails as closed or unknown.
+    /// Cancelling the task ends the producer at once. Its pending records fail as `closed` or `unknown`.
     public func withProducer<Value>(
         _ options: ProducerOptions = ProducerOptions(), isolation: isolated (any Actor)? = #isolation,
         _ body: (Producer) async throws -> Value

@@ -1,4 +1,4 @@
-// What a producer holds in memory, in bytes, and the senders that wait until it is less. First come, first served.
+// Limits the bytes that a producer holds in memory. Senders wait for room in order of arrival.
 internal import Synchronization
 
 final class ProducerBuffer: Sendable {
@@ -13,7 +13,7 @@ final class ProducerBuffer: Sendable {
         var waiters: [Waiter] = []
         var nextWaiter: UInt64 = 0
 
-        /// Something larger than the whole buffer goes alone.
+        /// An empty buffer also admits a record that exceeds the limit.
         func hasRoom(_ bytes: Int, _ limit: Int) -> Bool { used == 0 || bytes <= limit - used }
     }
 
@@ -25,7 +25,7 @@ final class ProducerBuffer: Sendable {
         self.limit = limit
     }
 
-    /// Takes room; waits for it until the deadline.
+    /// Acquires room, waiting at most for `patience`.
     /// - Returns: false when there was none in time or the task is cancelled.
     func enter(bytes: Int, waitingAtMost patience: Duration) async -> Bool {
         if enterAtOnce(bytes: bytes) { return true }
@@ -47,7 +47,7 @@ final class ProducerBuffer: Sendable {
                         state.used += bytes
                         return true
                     }
-                    // The timer may have found nobody, because it was faster.
+                    // The timer may have fired before this waiter is registered.
                     if ContinuousClock.now >= deadline { return false }
                     state.waiters.append(Waiter(id: id, bytes: bytes, continuation: continuation))
                     return nil

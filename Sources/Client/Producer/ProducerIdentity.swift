@@ -1,5 +1,5 @@
-// Who a producer is to the cluster. With an id, an epoch and a sequence in its batches, one that is sent again is
-// stored once. An id is given up after a batch whose fate stays unknown: its sequence may or may not be used.
+// Idempotent producing: each batch carries a producer id, an epoch and a sequence, so the cluster stores a resent batch
+// once. After a batch with an unknown outcome the id is replaced, because its next sequence is unknown.
 internal import GRPCCore
 internal import Records
 internal import StrataProtocol
@@ -13,7 +13,7 @@ actor ProducerIdentities {
 
     private let client: StrataClient
     private var newest: Identity?
-    /// The request for another one, under way.
+    /// The request in flight for a new id.
     private var request: Task<Result<Identity?, ClientError>, Never>?
     /// Batches are not numbered: the options say so, or the server is too old.
     private var isOff: Bool
@@ -23,8 +23,8 @@ actor ProducerIdentities {
         self.isOff = isOff
     }
 
-    /// The newest id, or another one when that is `spent`.
-    /// - Parameter deadline: of whoever asks first; others may ask meanwhile.
+    /// Returns the newest id, or fetches a new one if the newest is `spent`.
+    /// - Parameter deadline: concurrent callers share the first caller's request and deadline.
     /// - Returns: nil when the cluster gives no ids: then batches can't be numbered.
     func identity(
         insteadOf spent: Identity?, until deadline: ContinuousClock.Instant
@@ -43,7 +43,7 @@ actor ProducerIdentities {
 }
 
 extension StrataClient {
-    /// An id from the cluster; nil from a server that knows none.
+    /// Fetches a producer id. Returns nil if the server does not support ids.
     fileprivate func newProducerIdentity(
         until deadline: ContinuousClock.Instant
     ) async -> Result<ProducerIdentities.Identity?, ClientError> {
@@ -61,7 +61,7 @@ extension StrataClient {
                     } catch let error as RPCError where error.code == .unimplemented {
                         return .done(nil)
                     } catch {
-                        // An id that was given out in vain is no harm.
+                        // An unused id is harmless.
                         return self.judge(error, from: address, wasSent: true, isIdempotent: true)
                     }
                 })
@@ -77,7 +77,7 @@ struct BatchNumbers {
     private var sequence: Int32 = 0
     private(set) var isSpent = false
 
-    /// For the next batch; its numbers stay the same until ``stored(_:)``.
+    /// The id, epoch and sequence for the next batch. The sequence advances in `stored(_:)`.
     var producer: RecordBatch.Producer {
         guard let identity else { return RecordBatch.Producer() }
         return RecordBatch.Producer(id: identity.id, epoch: identity.epoch, baseSequence: sequence)
@@ -85,7 +85,7 @@ struct BatchNumbers {
 
     var isNumbered: Bool { identity != nil }
 
-    /// Makes sure that there is an id whose every sequence is accounted for.
+    /// Gets an id if there is none or the current one is spent.
     mutating func prepare(
         _ identities: ProducerIdentities, until deadline: ContinuousClock.Instant
     ) async throws(ClientError) {
@@ -101,6 +101,6 @@ struct BatchNumbers {
         sequence = Int32(truncatingIfNeeded: (Int(sequence) + records) & Int(Int32.max))
     }
 
-    /// Nobody knows whether the last sequence is used, or the cluster has forgotten the id.
+    /// Retires the id: the last batch's outcome is unknown, or the cluster has forgotten the id.
     mutating func spend() { isSpent = true }
 }

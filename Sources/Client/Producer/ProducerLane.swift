@@ -1,16 +1,16 @@
-// The records of one partition on their way: they gather in batches, and one batch at a time is sent until its fate is
-// known. So their order is kept whatever happens, and batches grow by themselves while the broker is busy.
+// Collects one partition's records in batches and sends one batch at a time, until it has an outcome. This keeps the
+// records in order, and lets batches grow while the broker is busy.
 internal import Records
 internal import Synchronization
 
 final class ProducerLane: Sendable {
-    /// A batch that records may still join, until its turn comes.
+    /// A batch that is not sent yet.
     private struct OpenBatch {
         var records: RecordBatch
         let fate = BatchFate()
         /// Bytes to give back to the buffer.
         var bufferedBytes = 0
-        /// No longer waits for more records.
+        /// When the batch stops waiting for more records.
         var lingerEnd: ContinuousClock.Instant
         var deadline: ContinuousClock.Instant
     }
@@ -35,7 +35,7 @@ final class ProducerLane: Sendable {
     private let identities: ProducerIdentities
     private let pipeline: PartitionProducer
     private let state = Mutex(State())
-    /// Something may be there to send.
+    /// Wakes `run()` when there may be a batch to send.
     private let signals: AsyncStream<Void>
     private let signal: AsyncStream<Void>.Continuation
 
@@ -82,14 +82,14 @@ final class ProducerLane: Sendable {
         signal.yield()
     }
 
-    /// Sends until ``finish()`` was called and the fate of every batch is known, or the task is cancelled.
+    /// Sends until `finish()` was called and every batch has an outcome, or the task is cancelled.
     func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.pipeline.run() }
             var numbers = BatchNumbers()
             var signals = signals.makeAsyncIterator()
             loop: while !Task.isCancelled {
-                // Senders that the last batch has woken may have more, which then travels together.
+                // Let the senders that the last batch resumed add their next records to this batch.
                 await Task.yield()
                 switch nextStep() {
                 case .send(let batch): await deliver(batch, &numbers)
@@ -109,7 +109,7 @@ final class ProducerLane: Sendable {
         abandon()
     }
 
-    /// Fails what is left after the end.
+    /// Fails all unsent batches.
     func abandon() {
         let left = state.withLock { state in
             state.isFinished = true

@@ -2,26 +2,30 @@
 
 /// How the records of a batch are compressed.
 public enum Compression: String, Hashable, Sendable, CaseIterable {
+    /// The Kafka codec of this name; `none` leaves records uncompressed.
     case none, gzip, snappy, lz4, zstd
 }
 
 /// The settings of a ``Producer``.
 public struct ProducerOptions: Hashable, Sendable {
+    /// The acknowledgement that each batch waits for.
     public var acks: Acknowledgement = .quorum
-    /// Where records go that name no partition.
+    /// Chooses the partition of records that are sent without one.
     public var partitioner: Partitioner = .keyHash
-    /// Of whole batches; the broker stores them as they come. Batches that it would not make smaller stay as they are.
+    /// The codec for batches, which the broker stores as sent. A batch that would not shrink stays uncompressed.
     public var compression: Compression = .none
-    /// Bytes of records after which a batch is full. A larger record goes alone.
+    /// The size at which a batch is full. A larger record gets its own batch.
     public var batchBytes = 256 * 1024
     /// How long a batch that is not full waits for more records. While one batch of a partition is under way the next
     /// one fills up anyway, so 0 makes large batches under load and small ones without it.
     public var linger = Duration.zero
-    /// Bytes of records that wait or are under way together. Whoever sends more waits.
+    /// The most bytes of records that are queued or in flight. Further senders wait.
     public var bufferBytesMax = 32 * 1024 * 1024
-    /// Number the batches, so that the cluster stores each once, however often it is sent. Only with
-    /// ``Acknowledgement/quorum``: any other can lose a batch and keep its successor.
+    /// Whether batches carry sequence numbers, so that the cluster stores a resent batch once.
+    ///
+    /// It applies only with ``Acknowledgement/quorum``: the other levels can lose a batch and keep its successor.
     public var isIdempotent = true
 
+    /// Creates the default options.
     public init() {}
 }

@@ -1,19 +1,19 @@
-// Where a reading stream stands, so that a broken one can go on; and the line between the consumer's own errors, which
-// end the reading, and the connection's, which don't.
+// Tracks the position of a read, so that a broken stream can resume. It also separates errors of the consumer's code,
+// which end the read, from connection errors, which don't.
 internal import Synchronization
 
 final class ConsumePosition: Sendable {
     private struct State {
         var start: ConsumeStart
-        /// Where the stream under way ends when nobody follows: the high watermark that its first message named.
+        /// The high watermark in the stream's first message. A read without `follows` ends there.
         var goal: UInt64?
         var hasDelivered = false
-        /// What the server calls the partition: its name may come to mean another one. 0: not known.
+        /// The server's id for the partition, which detects a recreated topic; 0 if unknown.
         var partitionID: UInt64 = 0
     }
     private let state: Mutex<State>
 
-    /// - Parameter partitionID: of the partition that was read before; 0: any that has the name.
+    /// - Parameter partitionID: the id from an earlier read; 0 accepts any partition with the name.
     init(_ start: ConsumeStart, of partitionID: UInt64 = 0) {
         state = Mutex(State(start: start, partitionID: partitionID))
     }
@@ -21,7 +21,7 @@ final class ConsumePosition: Sendable {
     var start: ConsumeStart { state.withLock { $0.start } }
     var partitionID: UInt64 { state.withLock { $0.partitionID } }
 
-    /// Where reading stands; 0 for a server that does not say where it begins.
+    /// The next offset to read; 0 if the server has not reported the start offset.
     var offset: UInt64 {
         if case .offset(let offset) = start { offset } else { 0 }
     }
@@ -41,7 +41,7 @@ final class ConsumePosition: Sendable {
     /// The server says where the stream begins.
     func beginStream(at offset: UInt64, highWatermark: UInt64, of partitionID: UInt64) {
         state.withLock { state in
-            // An older server does not say it.
+            // An older server sends no id.
             if partitionID != 0 { state.partitionID = partitionID }
             state.start = .offset(offset)
             state.goal = highWatermark
@@ -58,7 +58,7 @@ final class ConsumePosition: Sendable {
 
     var hasDelivered: Bool { state.withLock { $0.hasDelivered } }
 
-    /// Everything that was there when the stream under way began has been delivered.
+    /// Whether the current stream has delivered all records that existed when it began.
     var isAtEnd: Bool {
         state.withLock { state in
             guard let goal = state.goal, case .offset(let offset) = state.start else { return true }
@@ -66,7 +66,7 @@ final class ConsumePosition: Sendable {
         }
     }
 
-    /// Runs the consumer's code and marks what it throws as its own.
+    /// Runs the consumer's code and wraps its errors in `ConsumerBodyError`.
     func call<Value: Sendable>(_ body: () async throws -> Value) async throws -> Value {
         do {
             return try await body()
@@ -83,7 +83,7 @@ struct ConsumerBodyError: Error {
 
 /// Why a stream ended without an error.
 enum StreamOutcome: Sendable {
-    /// The consumer has had enough.
+    /// The consumer stopped reading.
     case stopped
     /// The server closed it.
     case closed

@@ -1,5 +1,5 @@
-// Between the tasks that read partitions and the one that takes the records: a queue of chunks with a bound in bytes.
-// Who reads a partition waits while it is full, and so does the server behind it.
+// A queue of record chunks, bounded in bytes, from the tasks that fetch partitions to the reader. A full queue blocks
+// the fetching tasks, and through them the server.
 internal import Synchronization
 
 final class RecordFeed: Sendable {
@@ -10,7 +10,7 @@ final class RecordFeed: Sendable {
 
     private struct State {
         var chunks: [Chunk] = []
-        /// Chunks of `chunks` that were taken.
+        /// The number of chunks that were dequeued already.
         var taken = 0
         var bytes = 0
         var isOver = false
@@ -39,16 +39,16 @@ final class RecordFeed: Sendable {
         self.bytesMax = bytesMax
     }
 
-    /// Nobody gives or takes any more.
+    /// Whether the feed is finished.
     var isOver: Bool { state.withLock { $0.isOver } }
 
-    /// Hands records over; waits while the bound is reached.
-    /// - Returns: false when nobody takes them.
+    /// Enqueues records. Waits while the queue is full.
+    /// - Returns: false if the feed is finished.
     func offer(_ records: [IncomingRecord], bytes: Int) async -> Bool {
         while true {
             let (answer, taker) = state.withLock { state -> (Bool?, CheckedContinuation<Void, Never>?) in
                 if state.isOver { return (false, nil) }
-                // A chunk larger than the bound goes alone.
+                // An empty queue also admits a chunk that exceeds the bound.
                 guard state.bytes == 0 || state.bytes + bytes <= bytesMax else { return (nil, nil) }
                 state.chunks.append(Chunk(records: records, bytes: bytes))
                 state.bytes += bytes
@@ -100,7 +100,7 @@ final class RecordFeed: Sendable {
         }
     }
 
-    /// Ends it. What was handed over before is still delivered, then the error.
+    /// Finishes the feed. The reader still gets the queued records, then the error.
     func finish(_ error: ClientError?) {
         let waiting = state.withLock { state in
             guard !state.isOver else { return [] as [CheckedContinuation<Void, Never>] }

@@ -6,33 +6,33 @@ internal import Synchronization
 
 /// How a topic is read.
 public struct ReadOptions: Hashable, Sendable {
-    /// Waits for new records instead of ending behind the last one. New partitions are found within half a minute.
+    /// Whether the read waits for new records at the end. It then finds new partitions within 30 seconds.
     public var follows = true
-    /// Any server may answer that holds the partition, up to what it knows to be committed: less load for the leaders,
-    /// and records a little later.
+    /// Whether followers may serve committed records. This takes load off the leaders, but adds a little latency.
     public var allowsFollowers = false
-    /// While it follows, the server holds new records of a partition until they have so many bytes, or for ``maxWait``:
-    /// less work for everybody, and records a little later.
+    /// With `follows`, the server waits for this many new bytes of a partition, at most for ``ReadOptions/maxWait``.
+    ///
+    /// A larger value lowers the load, but adds latency.
     public var minBytes = 0
-    /// At most a minute.
+    /// How long the server waits for `minBytes`; at most one minute.
     public var maxWait = Duration.milliseconds(500)
-    /// Bytes of records that are held for the reader, of all partitions together.
+    /// The most bytes of records that are buffered for the reader, over all partitions.
     public var bufferBytesMax = 8 * 1024 * 1024
 
-    /// - Parameter follows: waits for more at the end; false ends there.
+    /// Creates the default options. If `follows` is false, the read ends after the last record.
     public init(follows: Bool = true) {
         self.follows = follows
     }
 }
 
-/// Records of one topic; those of one partition in order. Each iterator reads anew.
+/// The records of one topic, in order within each partition. Each iterator starts its own read.
 ///
-/// Throws ``ClientError/Code/offsetOutOfRange`` when the records from there on were removed, with the offset from which
-/// reading may go on in ``ClientError/nextOffset``. Ends when its task is cancelled.
+/// Throws ``ClientError/Code/offsetOutOfRange`` if the next records were removed; reading can resume at
+/// ``ClientError/nextOffset``. The sequence ends when its task is cancelled.
 public struct RecordSequence: AsyncSequence, Sendable {
-    /// Each record says from which partition it comes.
+    /// A record with its partition and offset.
     public typealias Element = IncomingRecord
-    /// Names what went wrong, and where reading may go on.
+    /// The error that the iteration throws.
     public typealias Failure = ClientError
 
     let plan: ReadPlan
@@ -42,7 +42,7 @@ public struct RecordSequence: AsyncSequence, Sendable {
         Iterator(reading: Reading(plan))
     }
 
-    /// One reading of the topic; it ends when nothing refers to it any more.
+    /// One read of the topic. The read stops when the last copy of the iterator is released.
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let reading: Reading
         private var records: [IncomingRecord] = []
@@ -85,14 +85,11 @@ public struct RecordSequence: AsyncSequence, Sendable {
 }
 
 extension StrataClient {
-    /// Reads a topic.
+    /// Reads the given partitions of a topic, each from `start`. If `partitions` is nil, it reads all of them.
     ///
     /// ```swift
     /// for try await record in client.records(of: "events", from: .earliest) { print(record.offset) }
     /// ```
-    /// - Parameters:
-    ///   - partitions: nil for all of them.
-    ///   - start: where each partition begins.
     public func records(
         of topic: String, partitions: [UInt32]? = nil, from start: ConsumeStart, options: ReadOptions = ReadOptions()
     ) -> RecordSequence {
@@ -109,7 +106,7 @@ extension StrataClient {
             plan: ReadPlan(client: self, topic: topic, starts: starts, start: .earliest, options: options))
     }
 
-    /// Reads one partition, once; the position says afterwards which one it was.
+    /// Reads one partition, for a single iteration. Afterwards `position` holds the partition's id.
     func records(
         of topic: String, partition: UInt32, at position: ConsumePosition, options: ReadOptions
     ) -> RecordSequence {
@@ -121,7 +118,7 @@ extension StrataClient {
     }
 }
 
-/// What is read from where, and the tasks that do it.
+/// The partitions to read and their start positions. It runs one task per partition.
 struct ReadPlan: Sendable {
     let client: StrataClient
     let topic: String
@@ -129,15 +126,15 @@ struct ReadPlan: Sendable {
     let starts: [UInt32: ConsumeStart]?
     let start: ConsumeStart
     let options: ReadOptions
-    /// Of the only partition, when somebody keeps it.
+    /// The caller's position, for a read of a single partition.
     var position: ConsumePosition?
 
-    /// Between two looks for new partitions.
+    /// The time between two checks for new partitions.
     private static let discoveryInterval = Duration.seconds(30)
-    /// Records that are handed over together at most.
+    /// The most records in one chunk.
     private static let chunkRecords = 1024
     private static let chunkBytes = 256 * 1024
-    /// What a record takes beside its bytes.
+    /// The bytes of memory that a record needs besides its key and value.
     private static let recordOverhead = 128
 
     /// Reads until everything is read, the feed is over, or the task is cancelled.
@@ -150,7 +147,7 @@ struct ReadPlan: Sendable {
                 }
                 guard starts == nil, options.follows else { return }
                 while !feed.isOver, (try? await Task.sleep(for: Self.discoveryInterval)) != nil {
-                    // Those that read know better whether the cluster is there.
+                    // Ignore errors: the fetching tasks report an unavailable cluster.
                     guard let now = try? await partitionCount(), now > count else { continue }
                     for partition in count..<now {
                         group.addTask { await read(partition, from: .earliest, into: feed) }
@@ -164,7 +161,7 @@ struct ReadPlan: Sendable {
         feed.finish(nil)
     }
 
-    /// 0 when nobody needs it.
+    /// The topic's partition count; 0 if `starts` lists the partitions.
     private func partitionCount() async throws(ClientError) -> UInt32 {
         if starts != nil { return 0 }
         guard let found = try await client.topics([topic]).first(where: { $0.name == topic }) else {
@@ -188,7 +185,7 @@ struct ReadPlan: Sendable {
     }
 
     /// Decodes batches and hands their records over.
-    /// - Returns: the offset behind them; nil when nobody reads any more.
+    /// - Returns: the offset after the batches; nil if the feed is finished.
     private func hand(_ batches: IncomingBatches, of partition: UInt32, to feed: RecordFeed) async throws -> UInt64? {
         var chunk: [IncomingRecord] = []
         var bytes = 0

@@ -1,36 +1,37 @@
 // Reading one partition, from an offset to the high watermark or for ever, over as many streams as it takes. It must
-// never skip a batch: what a stream has begun or delivered decides where the next one begins.
+// never skip a batch: each stream resumes at the position that the previous one reached.
 internal import Foundation
 internal import GRPCCore
 internal import StrataProtocol
 
 /// Where reading begins.
 public enum ConsumeStart: Hashable, Sendable {
+    /// At this offset.
     case offset(UInt64)
+    /// At the oldest record that is still kept.
     case earliest
-    /// Behind everything that is committed now.
+    /// After the last record that is committed now.
     case latest
-    /// At the first record whose time is this or later, in milliseconds since 1970; behind the last one if there is
-    /// none.
+    /// At the first record with this time or later, in milliseconds since 1970; at the end if there is none.
     case timestamp(milliseconds: Int64)
 }
 
 /// A record as it is stored in its partition.
 public struct IncomingRecord: Hashable, Sendable {
-    /// Counted from 0.
+    /// The number of the partition, from 0.
     public var partition: UInt32
-    /// Its place in the partition. Reading resumes at the next one.
+    /// The record's offset. To continue after this record, resume at `offset + 1`.
     public var offset: UInt64
-    /// Milliseconds since 1970.
+    /// The record's time, in milliseconds since 1970.
     public var timestampMilliseconds: Int64
-    /// Nil when the record has none, which is not the same as an empty one.
+    /// The record's key. Nil means no key, which differs from an empty key.
     public var key: [UInt8]?
-    /// Nil when the record has none, which is not the same as an empty one.
+    /// The record's value. Nil means no value, which differs from an empty value.
     public var value: [UInt8]?
-    /// In the producer's order; a name may come more than once.
+    /// The headers, in the producer's order. A name may repeat.
     public var headers: [RecordHeader]
 
-    /// A record as it would arrive, with which a consumer's own code is tested.
+    /// Creates a record, for example to test a consumer's code.
     public init(
         partition: UInt32, offset: UInt64, timestampMilliseconds: Int64, key: [UInt8]?, value: [UInt8]?,
         headers: [RecordHeader] = []
@@ -46,9 +47,9 @@ public struct IncomingRecord: Hashable, Sendable {
 
 /// Raw record batches (Kafka v2), back to back.
 public struct IncomingBatches: Hashable, Sendable {
-    /// Whole batches only.
+    /// The encoded batches, each complete.
     public var bytes: [UInt8]
-    /// Where reading stands: the first batch may begin below it.
+    /// The next offset to read. The first batch may begin below it.
     public var startOffset: UInt64
     /// First offset that is not committed yet.
     public var highWatermark: UInt64
@@ -57,16 +58,16 @@ public struct IncomingBatches: Hashable, Sendable {
 }
 
 extension StrataClient {
-    /// Calls `body` for the batches of one partition, in order: the fast way, for those who decode them themselves. See
-    /// ``records(of:partitions:from:options:)`` for records.
+    /// Calls `body` with the raw batches of one partition, in order.
     ///
-    /// Returns at the high watermark; when it follows, only when `body` returns nil or the task is cancelled. A broken
-    /// stream is resumed behind the last batch that `body` took, at whichever server leads by then; "latest" is looked
-    /// up once, at the beginning.
-    /// - Parameter body: returns the offset to go on from after a broken stream, or nil to stop.
-    /// - Throws: what `body` throws, or a ``ClientError``: ``ClientError/Code/unavailable`` when no stream could be
-    ///   resumed for ``ClientOptions/requestTimeout``, ``ClientError/Code/offsetOutOfRange`` with the offset from which
-    ///   reading may go on.
+    /// This is the fast path for callers that decode batches themselves. For records, see
+    /// ``StrataClient/records(of:partitions:from:options:)``.
+    ///
+    /// `body` returns the next offset to read, or nil to stop. A broken stream resumes at that offset, on the current
+    /// leader. `latest` is resolved once, at the start. Without `follows`, the call returns at the high watermark; with
+    /// it, the call runs until `body` stops it or the task is cancelled.
+    /// - Throws: the error of `body`; ``ClientError/Code/unavailable`` if no stream could be resumed within
+    ///   ``ClientOptions/requestTimeout``; ``ClientError/Code/offsetOutOfRange`` with the offset to resume at.
     public func consumeBatches(
         topic: String, partition: UInt32, from start: ConsumeStart, options: ReadOptions = ReadOptions(follows: false),
         _ body: @escaping @Sendable (IncomingBatches) async throws -> UInt64?
@@ -126,29 +127,29 @@ extension StrataClient {
         return request
     }
 
-    /// Runs reading streams against the partition's leader, one after another, until one ends at its end. A break is
-    /// retried for as long as one request may take, counted anew from each stream that delivered something or lived
-    /// longer than a server takes to refuse it: one that waits for a leader does so for a while.
+    /// Runs one stream after another until the read is complete. Broken streams are retried for `requestTimeout`. That
+    /// time restarts after a stream that delivered data or outlived `attemptTimeout`. A shorter life proves nothing,
+    /// because a server waits a while for a leader before it refuses a stream.
     private func resuming(
         _ topic: String, _ partition: UInt32, _ position: ConsumePosition, _ options: ReadOptions,
         _ stream: @escaping @Sendable (String) async throws -> StreamOutcome
     ) async throws {
         var deadline = newDeadline
         var earlier: ClientError?
-        // The first one may be any server; after a failure the leader is asked.
+        // With follower reads, the first stream may go to any server. If it delivers nothing, ask the leader.
         var isNearby = options.allowsFollowers
         while true {
             try Task.checkCancellation()
             let address: String
             do throws(ClientError) {
-                // Asked once: a second stream that began at its own "latest" would skip what was committed in between.
+                // Resolve "latest" once. A second stream would otherwise skip the records committed in between.
                 if position.start == .latest {
                     position.advance(to: try await endOffset(topic, partition, until: deadline))
                 }
                 address =
                     isNearby ? anyEndpoint() : try await leader(topic, partition, until: deadline) ?? anyEndpoint()
             } catch {
-                // Why the stream broke says more than that nobody answered since.
+                // The error of the broken stream is more informative than "unavailable".
                 throw error.code == .unavailable ? earlier ?? error : error
             }
             let begun = ContinuousClock.now
@@ -175,9 +176,9 @@ extension StrataClient {
         }
     }
 
-    /// What a broken stream means.
-    /// - Returns: the failure, if another attempt may help; the routing has learned from it.
-    /// - Throws: the failure, if not.
+    /// Classifies the error of a broken stream, and updates the routing.
+    /// - Returns: the failure, if a retry may help.
+    /// - Throws: the failure, if it is final.
     private func readFailure(
         _ error: RPCError, _ topic: String, _ partition: UInt32, _ address: String
     ) throws(ClientError) -> ClientError {

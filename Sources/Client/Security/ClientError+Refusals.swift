@@ -1,5 +1,4 @@
-// Tells refusals, which another attempt can't change, from failures that pass. A connection that only broke is never a
-// refusal.
+// Separates refusals, which no retry can change, from transient failures. A broken connection is never a refusal.
 internal import Foundation
 internal import GRPCCore
 internal import NIOSSL
