@@ -1,5 +1,5 @@
 // The entry point of `Server`: runs a node when no subcommand is named, and is the broker's command line otherwise.
-// Says every failure in one sentence on standard error; usage errors end with status 64, failures with 1.
+// It reports every failure in one sentence on standard error; usage errors exit with status 64, failures with 1.
 import ArgumentParser
 import Base
 import Foundation
@@ -49,12 +49,12 @@ struct Server: AsyncParsableCommand {
                 try command.run()
             }
         } catch let error where exitCode(for: error) == .success {
-            // Help and the version are answers, and thrown.
+            // ArgumentParser throws the help and the version as errors.
             StandardOutput.write(fullMessage(for: error))
         }
     }
 
-    /// The commands, and the options of a node: `Server` alone runs one.
+    /// Lists the subcommands and also a node's options, because `Server` without a subcommand runs a node.
     static var help: String {
         let options = helpMessage(for: ServeCommand.self).split(separator: "\n\n").dropFirst(2)
         return ([helpMessage()] + options.map(String.init)).joined(separator: "\n\n")
@@ -73,7 +73,7 @@ struct Server: AsyncParsableCommand {
         "bootstrap-file", "new-password-file", "no-roles", "seconds",
     ])
 
-    /// Those of them that take no value. A test compares this with what the commands declare.
+    /// The long options that take no value. A test compares this set with the commands' declarations.
     static let flagNames: Set<String> = [
         "tls",
         "insecure-listen",

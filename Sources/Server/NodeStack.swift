@@ -1,6 +1,5 @@
-// Puts the parts of one node together: what is built from what, and in which order things start and stop. Later
-// services may use earlier ones; they stop in reverse, so leadership goes first, then clients are let go, and the node
-// ends last.
+// Assembles the services of one node in start order. Later services may use earlier ones. They stop in reverse:
+// leadership is handed over first, then the listeners close, then the node stops.
 import Cluster
 import FileIO
 import Logging
@@ -30,7 +29,7 @@ struct NodeStack {
             configuration, gate: gate, connections: connections, logger: logger)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
-        // Bound before anybody is told of it; without peers there is nobody to listen to.
+        // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
         var listeners: [any Service] = []
         if switches.transport == .tcp,
             !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1

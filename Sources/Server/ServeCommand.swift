@@ -15,7 +15,7 @@ struct ServeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "serve", abstract: "Runs a node (the default).", shouldDisplay: false)
 
-    /// How long the whole stop may take before what is left is cancelled.
+    /// The time limit of a graceful shutdown. Services still running are then cancelled.
     static let shutdownMax = Duration.seconds(5)
 
     @OptionGroup(title: "Options of a node") var node: NodeOptions
@@ -91,7 +91,7 @@ struct ServeCommand: AsyncParsableCommand {
     private static func run(_ services: [any Service], logger: Logger) async throws {
         var group = ServiceGroupConfiguration(
             services: services.map { service in
-                // A failure ends the others in order too: a listener that is cancelled in mid-call would lose answers.
+                // Shut down gracefully after a failure too: a listener cancelled in mid-call would lose answers.
                 .init(service: NamedService(service: service), failureTerminationBehavior: .gracefullyShutdownGroup)
             }, gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
         group.maximumGracefulShutdownDuration = shutdownMax
@@ -107,7 +107,7 @@ struct ServeCommand: AsyncParsableCommand {
     }
 }
 
-/// The group logs each service as a text: its type says enough, its whole value takes thousands of characters.
+/// Describes a service by its type in the group's log. Its default description has thousands of characters.
 private struct NamedService: Service, CustomStringConvertible {
     let service: any Service
 

@@ -1,11 +1,10 @@
-// Which Strata this is, as `Server --version` and `/status` say it.
+// The version that `Server --version` and `/status` report.
 import BuildInfo
 
 enum StrataVersion {
-    /// Of the features and formats; raised with each release.
+    /// The version of the features and formats; raised with each release.
     static let number = "0.15.0"
-    /// Twelve digits of the commit that it was built from, with '+' when later changes may be in it; empty when
-    /// unknown.
+    /// The first twelve digits of the build's commit, with '+' if the build may have later changes; empty if unknown.
     static let commit = String(cString: strata_build_commit())
     /// What `Server --version` prints.
     static let sentence = "strata \(number)" + (commit.isEmpty ? "" : " (commit \(commit))")

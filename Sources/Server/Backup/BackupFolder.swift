@@ -20,7 +20,7 @@ struct BackupManifest: ChecksummedDocument, Hashable {
     struct Group: Codable, Hashable {
         /// `controller`, `keyvalue`, or as `partition-16`.
         var group: String
-        /// What people call it; also its folder.
+        /// The readable name of the group, and the name of its folder.
         var name: String
         var format: String
         var index: UInt64
@@ -31,7 +31,7 @@ struct BackupManifest: ChecksummedDocument, Hashable {
     }
 
     var format = BackupManifest.formatVersion
-    /// Of the program that made it.
+    /// The version of the program that made the backup.
     var version: String
     /// ISO 8601, when it was finished.
     var finished: String
@@ -42,7 +42,7 @@ struct BackupManifest: ChecksummedDocument, Hashable {
     var byteCount: UInt64 { groups.flatMap(\.files).reduce(0) { $0 + $1.byteCount } }
 }
 
-/// The folder of a backup. Blocks.
+/// The folder of a backup. Its methods block on disk I/O.
 struct BackupFolder {
     static let manifestName = "backup.json"
 
@@ -61,7 +61,7 @@ struct BackupFolder {
 
     func folder(of group: String) -> String { "\(path)/\(group)" }
 
-    /// Writes the list of all files, which makes the backup whole; durable on return.
+    /// Writes the manifest, which completes the backup. The manifest is durable on return.
     func finish(_ groups: [BackupManifest.Group]) throws -> BackupManifest {
         var manifest = BackupManifest(
             version: StrataVersion.number, finished: Date().formatted(.iso8601), groups: groups)
@@ -71,7 +71,7 @@ struct BackupFolder {
         return manifest
     }
 
-    /// Reads the list, and every file that it names to its last byte.
+    /// Reads the manifest and verifies the length and checksum of every file that it lists.
     /// - Throws: `CommandError`, one sentence, when anything is missing, altered or of a newer version.
     func checked() throws -> BackupManifest {
         guard try fileSystem.exists(path) else {
@@ -115,7 +115,7 @@ struct BackupFolder {
 }
 
 extension ClusterRestore.Group {
-    /// Nil when the name of the group is none.
+    /// Fails if the group's ID can't be parsed.
     init?(_ group: BackupManifest.Group, in backup: BackupFolder) {
         guard let id = GroupID(parsing: group.group) else { return nil }
         self.init(

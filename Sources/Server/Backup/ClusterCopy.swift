@@ -1,6 +1,6 @@
-// Copies all groups of a running cluster, one after the other. The order makes the copies fit each other: consumer
-// groups come before the partitions, so that no committed offset lies behind the end of its partition, and the
-// controller's state comes after the consumer groups, so that it knows every topic that they name.
+// Copies all groups of a running cluster, one after the other. The order keeps the copies consistent. Consumer groups
+// come before the partitions, so that no committed offset is past the end of its partition. The controller's state
+// comes after the consumer groups, so that it contains every topic that they name.
 import Broker
 import Cluster
 import FileIO
@@ -10,7 +10,7 @@ import StrataNode
 import Synchronization
 
 struct ClusterCopy: Sendable {
-    /// How long a group is tried, on one member after the other.
+    /// How long the copy of a group is retried, on one member after the other.
     static let patience = Duration.seconds(30)
     private static let pause = Duration.milliseconds(250)
 
@@ -43,7 +43,7 @@ struct ClusterCopy: Sendable {
         return try folder.finish([controller.group] + copied.filter { kept.contains($0.name) })
     }
 
-    // MARK: who holds what
+    // MARK: placement
 
     private struct PartitionPlace {
         var group: GroupID
@@ -155,7 +155,7 @@ private final class CopyWriter: Sendable {
         }
     }
 
-    /// Makes everything durable, and the files that were empty.
+    /// Creates the empty files, for which no bytes arrived, and makes all files durable.
     func finish(_ names: [String]) throws {
         try open.withLock { open in
             try open?.file.sync()

@@ -1,6 +1,5 @@
-// `Server recover`: the last resort when a majority of the members is lost for good. It makes a cluster of one out of
-// what one survivor has. It must never be the easy way: without the flag it changes nothing and says what would be
-// lost.
+// `Server recover`: the last resort when a majority of the members is permanently lost. It makes a one-node cluster
+// from the data of one survivor. Without `--accept-data-loss` it changes nothing and explains what would be lost.
 import ArgumentParser
 import Cluster
 import PosixIO
@@ -41,7 +40,7 @@ struct RecoverCommand: ParsableCommand {
                     + "only they have, acknowledged writes among it; if they are lost for good, add --accept-data-loss")
         }
         let known = cluster.members.first { $0.name == name }
-        // Its number comes from its name alone in the new cluster, as a founder's does.
+        // In the new cluster the node is a founder, so its Raft ID is derived from its name alone.
         let member = Member(
             name: name, incarnation: folder.identity.incarnation, address: known?.address ?? "127.0.0.1:9092")
         let id = String(UInt64.random(in: 1 ... .max), radix: 16) + String(UInt64.random(in: 1 ... .max), radix: 16)

@@ -44,7 +44,7 @@ struct RestoreCommand: ParsableCommand {
         }
     }
 
-    /// - Parameter folder: the data folder to be.
+    /// Creates the data folder `folder` from a verified backup.
     private static func restore(
         _ manifest: BackupManifest, from source: BackupFolder, to folder: String, name: String, address: ListenAddress
     ) throws {
@@ -63,7 +63,7 @@ struct RestoreCommand: ParsableCommand {
                     + "reads \(FeatureLevel.supported); restore it with version "
                     + "\(manifest.version), which made the backup")
         }
-        // What a broken restore leaves is never taken for a data folder.
+        // Build under a temporary name, so that an interrupted restore is never mistaken for a data folder.
         let unfinished = folder.hasSuffix("/") ? "\(folder.dropLast()).restoring" : "\(folder).restoring"
         try fileSystem.removeTree(unfinished)
         let data = try DataFolder(path: unfinished, name: name, fileSystem: fileSystem)

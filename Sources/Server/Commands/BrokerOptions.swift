@@ -1,4 +1,4 @@
-// What the commands that talk to a broker share: where it is, how long they try, and what they say when it fails.
+// Shared by the commands that talk to a broker: endpoints, time-outs and error messages.
 import ArgumentParser
 import StrataClient
 
@@ -13,8 +13,8 @@ struct BrokerOptions: ParsableArguments {
     var endpoint = ["127.0.0.1:9092"]
     @OptionGroup(title: "Security") var security: SecurityOptions
 
-    /// How long the client's orderly end is waited for; the command is over anyway, and looking up a host name that
-    /// nobody knows can take the system's resolver much longer.
+    /// How long a finished command waits for the client to close. The system's resolver can take much longer to fail on
+    /// an unknown host name.
     static let closing = Duration.seconds(1)
 
     private func addresses() throws(CommandError) -> [ListenAddress] {
@@ -30,7 +30,7 @@ struct BrokerOptions: ParsableArguments {
     }
 
     /// Runs `body` with a client, and closes the client whatever happens.
-    /// - Throws: `CommandError`, one sentence that names the endpoints where that is what is wrong.
+    /// - Throws: `CommandError`. Its message names the endpoints if they are unavailable.
     func withClient<Value: Sendable>(_ body: @Sendable (StrataClient) async throws -> Value) async throws -> Value {
         let addresses = try addresses()
         let names = addresses.map(\.description)
@@ -60,7 +60,7 @@ struct BrokerOptions: ParsableArguments {
 
     private static func close(_ client: StrataClient) async {
         let (ends, end) = AsyncStream<Void>.makeStream()
-        // Neither task is waited for, only the first end: a task that hangs in the resolver can't be cancelled.
+        // Wait only for the first task to finish: a task that hangs in the resolver can't be cancelled.
         Task.detached {
             await client.close()
             end.finish()
@@ -74,7 +74,7 @@ struct BrokerOptions: ParsableArguments {
 }
 
 extension CommandError {
-    /// A client's failure, with what the person at the terminal can do about it.
+    /// Converts a client's error and adds advice for the user.
     init(_ error: ClientError, endpoints: [String]) {
         switch error.code {
         case .unavailable: self = .notServed(by: endpoints, "\(error)")
@@ -97,7 +97,7 @@ extension CommandError {
         .failed("\(address) accepts only TLS; give --ca-file with the cluster's authority, or --tls")
     }
 
-    /// Nobody does the work now.
+    /// No endpoint can serve the request now.
     static func notServed(by endpoints: [String], _ reason: String) -> CommandError {
         .failed(
             "the broker at \(endpoints.joined(separator: ", ")) can't serve this now (\(reason)); check that a server "
@@ -105,7 +105,7 @@ extension CommandError {
     }
 }
 
-/// What a producer waits for, as it is typed.
+/// The `--acks` argument: the acknowledgement that a producer waits for.
 enum AcksArgument: String, ExpressibleByArgument, CaseIterable {
     case none, leader, quorum
 
@@ -118,8 +118,8 @@ enum AcksArgument: String, ExpressibleByArgument, CaseIterable {
     }
 }
 
-/// A partition as it is typed. -1 is none in particular, as users of other brokers write it: the one that the
-/// partitioner chooses, or all.
+/// The `--partition` argument. As with other brokers, -1 means no particular partition: the partitioner's choice when
+/// producing, otherwise all.
 struct PartitionArgument: ExpressibleByArgument, Hashable {
     /// Nil: none in particular.
     let number: UInt32?
@@ -129,7 +129,7 @@ struct PartitionArgument: ExpressibleByArgument, Hashable {
         guard number != nil || argument == "-1" else { return nil }
     }
 
-    /// The partitions that are meant; empty: all.
+    /// Returns the selected partitions; empty means all.
     static func numbers(_ arguments: [Self]) -> [UInt32] {
         let numbers = arguments.compactMap(\.number)
         return numbers.count == arguments.count ? numbers : []

@@ -1,5 +1,5 @@
-// `Server config`: what a node would run with and where each value comes from, whether a file is right, and the page
-// that documents all settings. Starts nothing, makes no folder, and never prints a secret.
+// `Server config`: shows a node's effective settings and their sources, checks a configuration file, and prints the
+// reference page. It starts nothing, creates no folder, and never prints a secret.
 import ArgumentParser
 import Base
 
@@ -22,7 +22,7 @@ struct ConfigCommand: AsyncParsableCommand {
         /// One row for each setting.
         static func table(of settings: EffectiveSettings) -> TextTable {
             var table = TextTable(["SETTING", "VALUE", "FROM"])
-            // The port is a part of the address by now.
+            // `port` has already been merged into `address`.
             for setting in Setting.all where setting != .port {
                 let given = settings.given(setting)
                 let text = given?.text ?? setting.standard

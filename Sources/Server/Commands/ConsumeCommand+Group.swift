@@ -1,13 +1,13 @@
-// `Server consume --group`: prints as a member of a consumer group, and leaves it when it is interrupted, so that the
-// others go on at once.
+// `Server consume --group`: prints records as a member of a consumer group. When interrupted, it leaves the group, so
+// that the other members take over at once.
 import ArgumentParser
 import StrataClient
 import UnixSignals
 
 extension ConsumeCommand {
-    /// Prints what the group gives to this process, until it is interrupted or has printed `wanted` messages.
+    /// Prints the records of the assigned partitions, until interrupted or until `wanted` messages are printed.
     func consume(in group: String, _ client: StrataClient, _ wanted: UInt64) async throws {
-        // A group may subscribe to what is still to be made; who types a name means one that is there.
+        // A group may subscribe to a future topic, but a user who types a name means an existing one.
         guard try await client.topics([topic]).contains(where: { $0.name == topic }) else {
             throw CommandError.failed("there is no topic '\(topic)'; create it first")
         }
@@ -19,7 +19,7 @@ extension ConsumeCommand {
             tasks.addTask { for await _ in signals { return } }
             try await tasks.next()
             tasks.cancelAll()
-            // Its end commits what was printed.
+            // The consumer commits the printed records when it ends.
             try await tasks.waitForAll()
         }
     }
@@ -36,7 +36,7 @@ extension ConsumeCommand {
                 var printed: UInt64 = 0
                 for try await record in consumer {
                     _ = try output.append { format.write(record.record, of: record.topic, to: &$0) }
-                    // What is committed must be printed: a body that returns has processed its last record.
+                    // Flush before the record can be committed: returning from the body marks it as processed.
                     guard try output.flush() else { throw NobodyReads() }
                     printed += 1
                     if printed == wanted { return }
@@ -45,6 +45,6 @@ extension ConsumeCommand {
         } catch is NobodyReads {}
     }
 
-    /// Whoever read the output went away, as `head` does.
+    /// The reader has closed the output, as `head` does.
     private struct NobodyReads: Error {}
 }

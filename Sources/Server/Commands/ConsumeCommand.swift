@@ -1,6 +1,5 @@
-// `Server consume`: prints the records of a topic, all partitions or some, until it is interrupted, has printed as many
-// as were asked for, or has reached the end when that is wanted. It never ends as if it had printed everything when it
-// has not.
+// `Server consume`: prints the records of all or some partitions of a topic. It stops when interrupted, after
+// `--max-messages`, or at the end with `--exit-at-end`. A failure must never look like complete output.
 import ArgumentParser
 import StrataClient
 
@@ -76,7 +75,7 @@ struct ConsumeCommand: AsyncParsableCommand {
         let partitions = partition.isEmpty ? offset.map { _ in [0] } : numbers.isEmpty ? nil : numbers
         try await broker.withClient { client in
             if let group { return try await consume(in: group, client, wanted) }
-            // A look at an option costs as much as a record.
+            // Copy the options once: reading an `@Option` costs as much as printing a record.
             let (topic, format) = (self.topic, self.format)
             let records = client.records(
                 of: topic, partitions: partitions, from: start, options: ReadOptions(follows: !exitAtEnd))

@@ -1,5 +1,5 @@
-// Whether a gRPC server listens at the given addresses: a command says within a second that none does, instead of
-// trying for as long as a request may take. It says nothing about whether the server can do the work.
+// Checks that a gRPC server listens at one of the given addresses. If none does, a command fails within a second
+// instead of retrying until its request times out. The probe doesn't check that the server can serve requests.
 import Glibc
 import NIOCore
 import NIOPosix
@@ -7,18 +7,18 @@ import NIOSSL
 import StrataClient
 
 enum EndpointProbe {
-    /// A server that is just being started, by the command before this one in a script, gets this long to listen.
+    /// How long to wait for a listener. A script may have started the server just before this command.
     private static let patience = Duration.milliseconds(600)
     private static let pause = Duration.milliseconds(50)
     private static let notGRPC = "what answers there does not speak gRPC: it may be the port for HTTP or RESP"
 
-    /// Returns as soon as one of the addresses takes a connection, and answers as a gRPC server or not at all: it may
-    /// be busy.
-    /// - Throws: when none did in time, with the last reason.
+    /// Returns as soon as an address accepts a connection and either answers in HTTP/2 or stays silent, as a busy
+    /// server may.
+    /// - Throws: `CommandError` with the reason, if no address did so in time.
     static func check(_ addresses: [ListenAddress], tls: ClientTLS? = nil) async throws(CommandError) {
         let deadline = ContinuousClock.now + patience
         let (answers, answer) = AsyncStream<String?>.makeStream()
-        // None of them is waited for: looking up a host name can take the system's resolver longer, and can't be ended.
+        // The tasks aren't awaited: a host name lookup can outlast the deadline and can't be cancelled.
         for address in addresses {
             Task.detached {
                 while let problem = await Self.problem(with: address, tls: tls) {
@@ -98,7 +98,7 @@ enum EndpointProbe {
     }
 }
 
-/// The first words of HTTP/2, to which a server answers with its settings (RFC 9113, section 3.4).
+/// Sends the HTTP/2 connection preface, which a server answers with a SETTINGS frame (RFC 9113, section 3.4).
 private final class HTTP2Greeting: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -114,7 +114,7 @@ private final class HTTP2Greeting: ChannelInboundHandler {
         self.answer = answer
     }
 
-    /// False: something else was answered, or the connection closed. Silence counts as an answer.
+    /// Returns false if the server sends something else or closes the connection. Silence counts as an answer.
     static func isAnswered(on channel: any Channel) async throws -> Bool {
         let answer = channel.eventLoop.makePromise(of: Bool.self)
         channel.eventLoop.scheduleTask(in: patience) { answer.succeed(true) }

@@ -1,4 +1,4 @@
-// `Server groups`: which consumer groups there are, who reads what, how far each is behind, and where it goes on.
+// `Server groups`: shows consumer groups with their assignments and lag, and resets their offsets.
 import ArgumentParser
 import Base
 import StrataClient
@@ -129,7 +129,7 @@ struct GroupsCommand: AsyncParsableCommand {
             }
         }
 
-        /// The offset that is asked for, or the nearest one that is there.
+        /// Returns the requested offset, clamped to the partition's range.
         private func offset(in partition: PartitionInfo, _ client: StrataClient) async throws -> UInt64 {
             if let time {
                 let first = Mutex<UInt64?>(nil)
@@ -164,7 +164,7 @@ struct GroupsCommand: AsyncParsableCommand {
     }
 }
 
-/// Where partitions end at the moment, each topic asked for once.
+/// Caches the high watermarks of partitions, so that each topic is queried once.
 private struct PartitionEnds {
     private var ends: [AssignedPartition: UInt64] = [:]
     private var topics: Set<String> = []
@@ -182,7 +182,7 @@ private struct PartitionEnds {
 
     func end(of partition: AssignedPartition) -> UInt64? { ends[partition] }
 
-    /// Records behind a committed offset; nil for a partition that is gone.
+    /// The number of records from a committed offset to the high watermark; nil if the partition no longer exists.
     func lag(of offset: GroupOffset) -> UInt64? {
         ends[AssignedPartition(topic: offset.topic, partition: offset.partition)].map { $0 - min($0, offset.offset) }
     }

@@ -59,7 +59,7 @@ struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
             port: try Self.port(bytes[(colon + 1)...], of: text))
     }
 
-    /// Whether it leads to one place: neither all addresses of a machine nor any free port does.
+    /// Whether a client can connect to this address: its host is no wildcard and its port is not 0.
     var isDialable: Bool { port != 0 && host != "0.0.0.0" && host != "::" }
 
     /// As it is typed: host:port, an IPv6 host in brackets.
@@ -102,7 +102,7 @@ struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
 // MARK: - Sockets
 
 extension ListenAddress {
-    /// What to say when a listener can't be bound here: which, why, and which option mends it.
+    /// Returns the error for a failed bind. It names the listener, the reason, and the option to change.
     func unusable(by listener: String, because error: any Error, option: String) -> CommandError {
         let reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
         return unusable(by: listener, because: reason, option: option)
@@ -112,8 +112,8 @@ extension ListenAddress {
         .failed("the \(listener) listener can't use \(self): \(reason); give another address with \(option)")
     }
 
-    /// Fails where a listener could not be bound: the name leads nowhere or to another machine, the port is taken or
-    /// not allowed. Binds a socket for a moment, and may wait for the resolver.
+    /// Throws if a listener can't be bound here: the host doesn't resolve or is another machine, or the port is in use
+    /// or not allowed. Binds a socket briefly, and may block on the resolver.
     func checkListener(_ listener: String, option: String) throws(CommandError) {
         let failure = withSocket(SOCK_STREAM) { socket, address -> Int32 in
             var isReused: Int32 = 1

@@ -1,6 +1,6 @@
-// Standard output for commands that print very many lines: they are gathered, and written when there are enough of them
-// or a moment has passed, because someone may be watching. Bytes that can't be written are a failure, never a silent
-// end; only a reader that has gone, as `head` does, ends the command in peace.
+// Buffered standard output for commands that print many lines. The buffer is flushed when it is full, and after a short
+// delay because a user may be watching. A failed write is an error, unless the reader has closed the pipe, as `head`
+// does: then the command ends normally.
 import Glibc
 import Synchronization
 
@@ -27,9 +27,9 @@ final class OutputBuffer: Sendable {
         self.descriptor = descriptor
     }
 
-    /// Lets `body` add to what is printed.
-    /// - Returns: false when nobody reads any more.
-    /// - Throws: when something could not be written, also of earlier calls.
+    /// Lets `body` append to the buffer.
+    /// - Returns: false if the reader has closed the output.
+    /// - Throws: `CommandError` if this or an earlier write failed.
     func append(_ body: (inout [UInt8]) -> Void) throws(CommandError) -> Bool {
         let end = state.withLock { state in
             body(&state.bytes)
@@ -50,7 +50,7 @@ final class OutputBuffer: Sendable {
         return try goesOn(end)
     }
 
-    /// Writes now and then, until the task is cancelled or nothing can be written any more.
+    /// Flushes periodically, until the task is cancelled or the output is no longer writable.
     func flushRegularly() async {
         while (try? await Task.sleep(for: Self.delay)) != nil {
             let isOver = state.withLock { state in
@@ -62,9 +62,9 @@ final class OutputBuffer: Sendable {
         }
     }
 
-    /// Runs `body`, which appends, and writes all of it. Who waits for more to print must not wait when nobody can get
-    /// it: `body` is cancelled then.
-    /// - Throws: what `body` throws, after everything before it is written; or that something could not be written.
+    /// Runs `body` with a buffer and flushes all that it appends. Cancels `body` when the output is no longer writable,
+    /// so that it stops waiting for more to print.
+    /// - Throws: the error of `body`, after flushing, or `CommandError` if a write failed.
     static func around(_ body: @escaping @Sendable (OutputBuffer) async throws -> Void) async throws {
         let output = OutputBuffer()
         do {
@@ -82,7 +82,7 @@ final class OutputBuffer: Sendable {
         try output.flush()
     }
 
-    /// A pipe or terminal whose other end was closed says so before anything is written.
+    /// Detects, without writing, that the other end of a pipe or terminal was closed.
     private var isReaderGone: Bool {
         var output = pollfd(fd: descriptor, events: 0, revents: 0)
         return poll(&output, 1, 0) > 0 && output.revents & Int16(POLLERR | POLLHUP) != 0

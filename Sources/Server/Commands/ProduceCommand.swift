@@ -1,6 +1,5 @@
-// `Server produce`: appends messages from the command line, from a file, or the lines of standard input, and says where
-// each landed. It must never claim an offset that the broker did not confirm, and leaves nothing twice when a leader
-// dies in the middle.
+// `Server produce`: appends messages from the command line, a file or standard input, and prints the offset of each. It
+// never prints an offset that the broker did not confirm, and stores no duplicates when a leader fails.
 import ArgumentParser
 import Glibc
 import StrataClient
@@ -95,7 +94,7 @@ struct ProduceCommand: AsyncParsableCommand {
         }
     }
 
-    /// Nil when the messages stand on the command line.
+    /// Opens the input. Returns nil if the messages are given on the command line.
     private func input() throws(CommandError) -> StandardInput? {
         guard let file else { return message.isEmpty ? StandardInput() : nil }
         let descriptor = open(file, O_RDONLY | O_CLOEXEC)

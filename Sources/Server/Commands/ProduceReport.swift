@@ -1,11 +1,11 @@
-// What `Server produce` says while it runs: where each message landed, in the order in which they were given, and on a
-// terminal how far it is. It waits for every message's fate, so that a failure is never missed.
+// The output of `Server produce`: each message's partition and offset in input order, and progress on a terminal. It
+// awaits every receipt, so that no failure is missed.
 import Glibc
 import StrataClient
 import Synchronization
 
 final class ProduceReport: Sendable {
-    /// Messages whose line is not printed yet; then no more are taken.
+    /// The limit of messages that are not yet reported. At the limit, `waitForRoom()` waits.
     private static let pendingMax = 1 << 20
     private static let progressInterval = Duration.milliseconds(500)
 
@@ -18,8 +18,8 @@ final class ProduceReport: Sendable {
     private let pending = Atomic<Int>(0)
     private let stored = Atomic<Int>(0)
 
-    /// - Parameter showsProgress: there may be many messages. Only for people: not if standard error is a file, or
-    ///   standard output, which says it all, is not.
+    /// Set `showsProgress` if there may be many messages. Progress appears only if standard error is a terminal and the
+    /// offsets are not printed to one.
     init(topic: String, isQuiet: Bool, showsProgress: Bool) {
         self.topic = topic
         self.isQuiet = isQuiet
@@ -36,12 +36,12 @@ final class ProduceReport: Sendable {
     /// No more messages will come.
     func finish() { next.finish() }
 
-    /// Waits while standard output takes no lines.
+    /// Waits while too many messages are unreported, for example because standard output is blocked.
     func waitForRoom() async throws {
         while pending.load(ordering: .relaxed) >= Self.pendingMax { try await Task.sleep(for: .milliseconds(10)) }
     }
 
-    /// Reports until ``finish()`` was called and the fate of every message is known.
+    /// Reports until `finish()` was called and every receipt has arrived.
     /// - Throws: the first failure.
     func run() async throws {
         async let _: Void = output.flushRegularly()
@@ -53,7 +53,7 @@ final class ProduceReport: Sendable {
                 stored.add(1, ordering: .relaxed)
                 guard !isQuiet else { continue }
                 let offset = landed.offset.map(String.init) ?? "?"
-                // Who reads no more wants the messages stored all the same.
+                // Keep storing messages even if the reader has closed the output.
                 _ = try output.append { $0 += Array("\(topic)-\(landed.partition) @ \(offset)\n".utf8) }
             }
         } catch {

@@ -1,4 +1,4 @@
-// How `Server consume` prints a record, and the arguments of the two commands that are more than a word or a number.
+// The output formats of `Server consume`, and the argument types of `consume` and `produce`.
 import ArgumentParser
 import Foundation
 import NIOCore
@@ -8,8 +8,8 @@ import StrataClient
 enum RecordFormat: String, ExpressibleByArgument, CaseIterable {
     /// The value's bytes as they are.
     case text
-    /// An object with topic, partition, offset, timestamp, key, value and headers. Bytes that are not UTF-8 stand under
-    /// their name with `Base64` appended.
+    /// An object with topic, partition, offset, timestamp, key, value and headers. Bytes that are not UTF-8 are
+    /// encoded, and their field's name gets the suffix `Base64`.
     case json
     /// The value in hexadecimal digits.
     case hex
@@ -81,7 +81,7 @@ struct HeaderArgument: ExpressibleByArgument, Hashable {
     }
 }
 
-/// How batches are compressed, as it is typed.
+/// The `--compression` argument.
 struct CompressionArgument: ExpressibleByArgument, Hashable {
     var compression: Compression
 
@@ -99,7 +99,7 @@ struct CompressionArgument: ExpressibleByArgument, Hashable {
     var defaultValueDescription: String { compression.rawValue }
 }
 
-/// Which partition a message goes to, as it is typed.
+/// The `--partitioner` argument.
 enum PartitionerArgument: String, ExpressibleByArgument, CaseIterable {
     case key, roundRobin = "round-robin", sticky
 

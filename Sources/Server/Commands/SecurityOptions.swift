@@ -5,10 +5,10 @@ import Synchronization
 
 /// TLS and credentials of a command that calls a node.
 struct SecurityOptions: ParsableArguments, SecurityFlags {
-    /// What to do when a node does not know who calls.
+    /// The advice printed when authentication fails.
     static let credentialsAdvice = "check --token-file, --user with --password-file, or --cert-file with --key-file"
 
-    /// The options by the flags that named them. A command may call several times, and a pipe can be read only once.
+    /// Caches loaded options by flag values. A command may make several calls, and a pipe can be read only once.
     private static let loaded = Mutex<[[String?]: ClientOptions]>([:])
 
     @Flag(help: "Connect with TLS, and trust the system's authorities.")

@@ -1,6 +1,5 @@
-// Standard input and output for the commands: whole lines of bytes in, records out, without making text of either.
-// Reading blocks, so it is done off Swift's thread pool; writing is flushed record by record, because someone may be
-// watching.
+// Standard input and output for the commands, as lines of raw bytes. Reading blocks, so it runs outside Swift's thread
+// pool. Each line is written at once, because a user may be watching.
 import Base
 import Dispatch
 import Glibc
@@ -12,7 +11,7 @@ import Synchronization
 actor StandardInput {
     static let lineBytesMax = 1024 * 1024
     private static let readBytes = 64 * 1024
-    /// Between two looks whether anybody still wants lines.
+    /// The interval between checks for cancellation.
     private static let pollMilliseconds: Int32 = 100
 
     private final class CancelledFlag: Sendable {
@@ -27,7 +26,7 @@ actor StandardInput {
     private var partial: [UInt8] = []
     private var isAtEnd = false
 
-    /// - Parameter name: what a failure calls it.
+    /// `name` identifies the input in error messages.
     init(descriptor: Int32 = STDIN_FILENO, name: String = "standard input") {
         self.descriptor = descriptor
         self.name = name
@@ -46,7 +45,7 @@ actor StandardInput {
             }
             var lines: [[UInt8]] = []
             for piece in received.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
-                // Every piece but the first has a line feed in front of it.
+                // Every part but the first follows a line feed.
                 if piece.startIndex != received.startIndex {
                     lines.append(partial)
                     partial = []
@@ -124,7 +123,7 @@ enum StandardOutput {
     }
 
     /// Writes all bytes.
-    /// - Returns: the error number of what went wrong; nil for nothing.
+    /// - Returns: `errno` on failure; nil on success.
     static func write(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
         bytes.withUnsafeBytes { bytes in
             var written = 0
@@ -139,22 +138,22 @@ enum StandardOutput {
     }
 }
 
-/// Standard error, for whoever may read it: nothing depends on whether it can be written. Foundation's `FileHandle`
-/// ends the process when it can't, because the disk that holds the log is full, for example.
+/// Writes to standard error and ignores failures. Foundation's `FileHandle` would crash the process instead, for
+/// example when the log's disk is full.
 enum StandardError {
     static func write(_ text: String) {
         _ = StandardOutput.write(Array(text.utf8), to: STDERR_FILENO)
     }
 }
 
-/// What has to hold for the standard streams before a program opens anything.
+/// Prepares the standard streams before the program opens any file.
 enum StandardStreams {
-    /// Fills the places of closed streams, so that no file and no socket gets what is written to one; reading and
-    /// writing them fails as before. A reader that goes away is an error of the write, never the end of the process.
+    /// Opens `/dev/null` in place of each closed stream, so that no file or socket gets the stream's descriptor. Using
+    /// such a stream still fails. Also ignores SIGPIPE, so that a closed pipe fails only the write.
     static func prepare() {
         signal(SIGPIPE, SIG_IGN)
         for stream in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(stream, F_GETFD) < 0 {
-            // The lowest number that is free is this one.
+            // `open` returns the lowest free descriptor, which is `stream`.
             _ = open("/dev/null", stream == STDIN_FILENO ? O_WRONLY : O_RDONLY)
         }
     }

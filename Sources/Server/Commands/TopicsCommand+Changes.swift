@@ -1,5 +1,4 @@
-// The subcommands of `Server topics`: the same as its flags in words, and everything that changes a topic or where its
-// partitions are.
+// The subcommands of `Server topics`: equivalents of its flags, and all changes to topics and their placement.
 import ArgumentParser
 import Base
 import StrataClient

@@ -1,5 +1,5 @@
-// `Server topics`: lists, creates and describes topics, by the flags that the old systems' users know. What else can be
-// done with topics are subcommands; see TopicsCommand+Changes.swift.
+// `Server topics`: lists, creates and describes topics, with the flags that users of the old systems know. All other
+// operations are subcommands; see TopicsCommand+Changes.swift.
 import ArgumentParser
 import Base
 import StrataClient
@@ -81,7 +81,7 @@ struct TopicsCommand: AsyncParsableCommand {
         }
     }
 
-    /// One partition on one line, with the trouble of the replica on the node that answers, if there is any.
+    /// Formats a partition as one line, including any problem of the answering node's replica.
     static func line(_ topic: String, _ partition: PartitionInfo) -> String {
         "\(topic)-\(partition.partition)  leader \(partition.leader ?? "none")  "
             + "offsets \(partition.logStartOffset) to \(partition.highWatermark)  "

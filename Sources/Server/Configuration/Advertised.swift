@@ -1,13 +1,13 @@
-// Where others reach this node. A listener may be bound to every address of its machine (0.0.0.0, ::), and nobody can
-// dial that: what is told to peers and clients comes from `--advertise`, or from the interface that leads to the peers.
-// An address that leads nowhere must never be told to a cluster.
+// The addresses that this node advertises to peers and clients. Nobody can dial a wildcard (0.0.0.0, ::), so for such a
+// listener the host comes from `--advertise`, or from the interface that routes to the peers. A wildcard must never be
+// advertised to a cluster.
 import Glibc
 
 /// What `--advertise` says: `node1.example`, `node1.example:9092`, `http=www.example:80,peers=10.0.0.1:7004`.
 struct Advertised: Hashable, Sendable {
-    /// The listeners whose addresses are told.
+    /// The listeners whose addresses are advertised.
     enum Listener: String, CaseIterable, Sendable {
-        /// For clients, and for the handshakes of peers. Meant when an entry names none.
+        /// For clients, and for the handshakes of peers. The default for an entry that names no listener.
         case grpc
         case http, resp
         /// The framed TCP transport of peers.
@@ -34,7 +34,7 @@ struct Advertised: Hashable, Sendable {
                     host = address.host
                 }
             } else {
-                // A name alone: every listener has its own port there.
+                // A host without a port: each listener keeps its own port.
                 var buffer = in6_addr()
                 let isIPv6 = inet_pton(AF_INET6, text, &buffer) == 1
                 guard parts.count == 1, host == nil,
@@ -54,14 +54,14 @@ struct Advertised: Hashable, Sendable {
 
 /// Finds out by which address of this machine the peers may reach it.
 enum ReachableHost {
-    /// The address of the interface from which packets to the first peer that resolves would leave, or to anywhere when
-    /// none does; the machine's name when it has no such interface.
+    /// Returns the local address that routes to the first resolvable peer. Falls back to the address of the default
+    /// route, then to the machine's host name.
     ///
-    /// Nothing is sent: a connected UDP socket only asks the kernel for the route. May wait for the resolver.
-    /// - Parameter wildcard: the address that the listener is bound to; an IPv4 one is not reached over IPv6.
+    /// `wildcard` is the listener's bound address; an IPv4 wildcard restricts the search to IPv4. Nothing is sent:
+    /// connecting a UDP socket only asks the kernel for the route. May block on the resolver.
     static func find(towards peers: [ListenAddress], wildcard: String) -> String {
         let family = wildcard == "0.0.0.0" ? AF_INET : AF_UNSPEC
-        // Of the blocks for documentation (RFC 5737, RFC 3849): routed like any address outside, and nobody's.
+        // Documentation addresses (RFC 5737, RFC 3849) belong to nobody and are routed like any external address.
         let outside = ["192.0.2.1", "2001:db8::1"].map { ListenAddress(host: $0, port: 9) }
         for target in peers + outside {
             if let host = source(towards: target, family: family) { return host }

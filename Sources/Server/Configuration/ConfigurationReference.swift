@@ -1,5 +1,5 @@
-// Docs/Configuration.md, made from the table of settings: names, defaults and words stand in Setting.swift alone. A
-// test compares the file with this page; after a change run `Server config reference > Docs/Configuration.md`.
+// Generates Docs/Configuration.md from `Setting.all`, the only source of names, defaults and help texts. A test
+// compares the file with this page; after a change run `Server config reference > Docs/Configuration.md`.
 import FaultyIO
 
 enum ConfigurationReference {
@@ -31,7 +31,7 @@ enum ConfigurationReference {
             + escaped(words.compactMap(\.self).joined(separator: " ")) + " |"
     }
 
-    /// What the help does not say already.
+    /// Describes the allowed values where the help text doesn't.
     private static func bounds(of kind: Setting.Kind) -> String? {
         switch kind {
         case .name: "1 to 64 letters, digits, `.`, `_` or `-`."

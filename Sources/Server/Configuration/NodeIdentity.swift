@@ -1,6 +1,6 @@
-// Who this data folder is: `node/node.json`. Written once with a fresh incarnation when the folder is new, and once
-// more when the cluster has formed. A folder is never silently adopted by a node of another name, and no identity is
-// ever made over files that another one left.
+// The identity of a data folder: `node/node.json`. A new folder gets a fresh incarnation. The file is rewritten when
+// the cluster forms, when its members change, and when the registry is created. A node never adopts the folder of a
+// node with another name, and never creates an identity over existing data.
 import Cluster
 import FileIO
 import Foundation
@@ -10,14 +10,14 @@ import Synchronization
 /// The content of `node/node.json`.
 struct NodeIdentity: Codable, Hashable {
     static let formatVersion = 2
-    /// Without ``keepsRegistry`` and ``checksum``.
+    /// This format has neither `keepsRegistry` nor `checksum`.
     static let oldestFormatVersion = 1
 
     struct StoredMember: Codable, Hashable {
         var name: String
         var incarnation: String
         var address: String
-        /// Nil for a founder, whose number comes from its name.
+        /// Nil for a founder, whose Raft ID is derived from its name.
         var raftID: UInt64?
         /// Nil for a voter.
         var role: String?
@@ -48,13 +48,13 @@ struct NodeIdentity: Codable, Hashable {
     /// Nil until the cluster has formed.
     var clusterID: String?
     var members: [StoredMember]?
-    /// Nil when the members never changed.
+    /// If nil, `members` are the founders.
     var founders: [StoredMember]?
     var removed: [StoredMember]?
     var membershipVersion: UInt64?
     /// `node/raft/registry` was made in this folder; nil before.
     var keepsRegistry: Bool?
-    /// Of everything else, so that a damaged file is not another identity. Nil when an older version wrote the file.
+    /// Covers all other fields, so that damage can't yield another identity. Nil if an older version wrote the file.
     var checksum: String?
 
     /// FNV-1a over the other fields, as they are written.
@@ -70,7 +70,7 @@ struct NodeIdentity: Codable, Hashable {
         return Array(try encoder.encode(self))
     }
 
-    /// Whether the members can belong to one cluster: each name and each number once, no number 0.
+    /// Whether the members' names and Raft IDs are unique, and no ID is 0.
     var isConsistent: Bool {
         [members ?? [], founders ?? []].allSatisfy { list in
             let ids = list.map(\.member.id)
@@ -100,7 +100,7 @@ struct NodeIdentity: Codable, Hashable {
 
 /// A locked data folder with its identity.
 final class DataFolder: Sendable {
-    /// Bytes that must be free before a new folder is made: half of one would be neither new nor anybody's.
+    /// The free bytes required to create a folder. A half-created folder would be neither new nor usable.
     private static let newBytesMin: UInt64 = 1 << 20
 
     let path: String
@@ -111,7 +111,7 @@ final class DataFolder: Sendable {
     var identity: NodeIdentity { stored.withLock { $0 } }
 
     /// Opens or creates a data folder.
-    /// - Parameter name: the name given with `--id`; nil takes the stored one, or makes one up.
+    /// `name` is the value of `--id`. If it is nil, the stored name is used, or a new one is generated.
     init(path: String, name: String?, fileSystem: any FileSystem) throws {
         self.path = path
         self.fileSystem = fileSystem
@@ -172,7 +172,7 @@ final class DataFolder: Sendable {
         stored = Mutex(identity)
     }
 
-    /// What an earlier node left; nil when the folder is new.
+    /// Returns the name of a folder that an earlier node left; nil if there is none.
     private static func traceOfAnotherIdentity(
         in path: String, _ fileSystem: any FileSystem
     ) throws(FileIOError) -> String? {
@@ -187,15 +187,14 @@ final class DataFolder: Sendable {
         return nil
     }
 
-    /// Voters of the cluster that a folder belongs to, as far as it knows; 1 when it belongs to none.
-    ///
-    /// Throws ``ServerError`` when the identity is missing or damaged: nothing else says that a node is alone.
+    /// Returns the number of voters in the stored membership; 1 if the folder belongs to no cluster.
+    /// - Throws: `ServerError` if the identity is missing or damaged, because only it proves that a node is alone.
     static func storedVoters(in path: String, fileSystem: any FileSystem) throws -> Int {
         try storedIdentity(in: path, fileSystem).cluster?.membership.voters.count ?? 1
     }
 
-    /// What is missing or damaged of the files that say who a node is and which groups it holds, one sentence each;
-    /// empty for a folder that is no node's.
+    /// Reports a missing or damaged identity file, or a missing registry, in one sentence. Returns nothing for a folder
+    /// without `node/raft`.
     static func doubts(in path: String, fileSystem: any FileSystem) throws -> [String] {
         guard try fileSystem.exists(path + "/node/raft") else { return [] }
         let identity: NodeIdentity
@@ -209,7 +208,7 @@ final class DataFolder: Sendable {
         return ["node/raft/registry is missing, yet it was made in this folder"]
     }
 
-    /// Reads `node/node.json`, without a lock and without making one.
+    /// Reads `node/node.json` without locking the folder or creating the file.
     private static func storedIdentity(in path: String, _ fileSystem: any FileSystem) throws -> NodeIdentity {
         guard let bytes = try fileSystem.readFile(path + "/node/node.json") else {
             throw ServerError.dataFolder(
@@ -226,7 +225,7 @@ final class DataFolder: Sendable {
         return identity
     }
 
-    /// Notes that the registry of groups is there from now on.
+    /// Records that the registry of groups has been created.
     func noteRegistry() throws {
         try stored.withLock { stored in
             guard stored.keepsRegistry != true else { return }
@@ -248,8 +247,8 @@ final class DataFolder: Sendable {
         }
     }
 
-    /// The node that this folder makes.
-    /// - Parameter isJoining: it asks to be added to a cluster that has formed, or did when the folder was new.
+    /// Returns this node as a cluster member. Set `isJoining` if the node joins an existing cluster; it is ignored once
+    /// the stored membership contains the node.
     func member(address: String, isJoining: Bool) -> Member {
         let identity = identity
         if let known = identity.cluster?.members.first(where: { $0.incarnation == identity.incarnation }) {

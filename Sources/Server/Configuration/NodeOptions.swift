@@ -1,5 +1,5 @@
-// The options that start a node, as flags, and what they are put on top of: the environment and the configuration file.
-// `Server` runs with them; `Server config` shows and checks them. Names, defaults and help come from ``Setting``.
+// A node's flags, which override the environment and the configuration file. `Server` runs with them; `Server config`
+// shows and checks them. Names, defaults and help come from `Setting`.
 import ArgumentParser
 import Configuration
 import Foundation
@@ -102,7 +102,7 @@ struct NodeOptions: ParsableArguments {
                 + "variables go before it. (default: the variable \(Setting.fileVariable))"))
     var config: String?
 
-    /// What was given, and where the file is.
+    /// Returns the values of the flags and the environment, and the path of the configuration file.
     func sources(environment: [String: String] = ProcessInfo.processInfo.environment) throws -> SettingSources {
         SettingSources(
             flags: try flags(), environment: try SettingValues(environment: environment),
@@ -126,7 +126,7 @@ struct NodeOptions: ParsableArguments {
         for (setting, text) in given + listeners.given + access.given {
             guard let text else { continue }
             if let problem = setting.problem(with: text) {
-                // What no parser of command lines would take is a usage error.
+                // A malformed address or port is a usage error.
                 let isUsage = setting.kind == .address || setting.kind == .peers || setting == .port
                 throw isUsage ? CommandError.usage(problem) : ServerError.configuration(problem)
             }
@@ -137,19 +137,19 @@ struct NodeOptions: ParsableArguments {
 }
 
 extension Setting {
-    /// For `--help`: what it is for, and its default.
+    /// The description and the default, for `--help`.
     var flagHelp: ArgumentHelp { ArgumentHelp("\(help) (default: \(standard))") }
 }
 
-/// Where a node's settings come from: flags go before the environment, which goes before the file. Each source is
-/// checked whole, also where another goes before it.
+/// The sources of a node's settings. Flags override the environment, which overrides the file. Every value is
+/// validated, even an overridden one.
 struct SettingSources: Sendable {
     var flags: SettingValues
     var environment: SettingValues
-    /// Of the configuration file.
+    /// The path of the configuration file.
     var file: String?
 
-    /// Reads the file, and puts the sources on top of each other.
+    /// Reads the file and merges the sources.
     func effective() throws(ServerError) -> EffectiveSettings {
         var sources = [flags, environment]
         if let file { sources.append(try SettingValues(file: file)) }
@@ -161,10 +161,10 @@ struct SettingSources: Sendable {
 struct EffectiveSettings: Sendable {
     private let sources: [SettingValues]
 
-    /// - Parameter sources: those that go first come first.
+    /// - Parameter sources: in order of precedence, highest first.
     init(_ sources: [SettingValues]) { self.sources = sources }
 
-    /// What was given; nil for the default.
+    /// Returns the effective value and its source; nil if the default applies.
     func given(_ setting: Setting) -> (text: String, source: String)? {
         for source in sources {
             if let text = source.texts[setting] { return (text, source.source) }

@@ -1,5 +1,5 @@
-// What a node is started with, after the command line, the environment and the configuration file were put on top of
-// each other, in that order of precedence.
+// A node's configuration, merged from the command line, the environment and the configuration file, in that order of
+// precedence.
 import Cluster
 import Configuration
 import FaultyIO
@@ -9,7 +9,7 @@ import Logging
 import Memory
 import Storage
 
-/// Settings of one node. Which there are, what each may be and its default: ``Setting`` and Docs/Configuration.md.
+/// The settings of one node. See `Setting` and Docs/Configuration.md for allowed values and defaults.
 struct ServerConfiguration: Sendable {
     var id: String?
     /// gRPC, for clients and for peers.
@@ -19,13 +19,13 @@ struct ServerConfiguration: Sendable {
     var http: ListenAddress?
     var resp: ListenAddress?
     var peers: [ListenAddress]
-    /// Of `peers`, those that were given as `id=host:port`: that address, and no other, leads to the node of that name.
+    /// The peers that were given as `id=host:port`. Such a node is dialed only at that address.
     var peerNames: [String: ListenAddress]
-    /// Of the framed TCP transport's listener; 0 lets the kernel choose.
+    /// The port of the framed TCP transport; 0 lets the kernel choose.
     var peerPort: Int
     /// Wait to be added to the cluster of `peers`.
     var isJoining: Bool
-    /// Where the node stands; nil: nowhere in particular.
+    /// The node's rack or zone, if it has one.
     var rack: String?
     /// Nil without TLS.
     var tls: TLSSettings?
@@ -34,9 +34,9 @@ struct ServerConfiguration: Sendable {
     var connectionLimits = ConnectionLimits()
     var access = AccessSettings()
     var switches = Switches()
-    /// Of the files that the lsm engine writes from now on.
+    /// The compression of new files of the lsm engine.
     var compression = BlockCompression.none
-    /// Partitions that the node may hold by its limit of open files; nil: no bound. No setting: the process knows it.
+    /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
     let storageStallLimit = AdjustableLimit(500_000_000)
@@ -44,7 +44,7 @@ struct ServerConfiguration: Sendable {
     var snapshots = SnapshotSettings()
     /// How far this node lets the cluster's feature level rise.
     var featureLevel = FeatureLevel.supported
-    /// What the disk does wrong; the last one is nearest to the node.
+    /// Injected disk faults. The last one is the layer nearest to the node.
     var faults: [DiskFault]
     var data: String
     var logLevel: Logger.Level
@@ -53,7 +53,7 @@ struct ServerConfiguration: Sendable {
     var consoleReports: String?
     /// Nil: nothing is traced.
     var traceFile: String?
-    /// Of the requests that belong to no trace, one of so many begins one; 0: none.
+    /// One in this many requests without a trace context starts a trace; 0 means none.
     var traceSampling: UInt64 = 1000
 
     init(config: ConfigReader) throws {
@@ -75,7 +75,7 @@ struct ServerConfiguration: Sendable {
         for entry in entries {
             let parts = entry.split(separator: "=", maxSplits: 1).map(String.init)
             let peer = try ListenAddress(parsing: parts.last ?? "")
-            // One list may serve all nodes: what it says of this one is left out.
+            // All nodes may share one list, so skip this node's own entry.
             if own.contains(peer) || parts.count == 2 && parts[0] == id { continue }
             peers.append(peer)
             if parts.count == 2 { peerNames[parts[0]] = peer }
@@ -127,7 +127,7 @@ struct ServerConfiguration: Sendable {
     }
 
     private mutating func readSwitches(_ text: (Setting) throws -> String?) rethrows {
-        // Of the words that the table allows.
+        // `text` has already checked each word against the table of settings.
         if let word = try text(.transport) { switches.transport = .init(rawValue: word) ?? switches.transport }
         if let word = try text(.engine) { switches.engine = .init(rawValue: word) ?? switches.engine }
         if let word = try text(.compression) { compression = .init(name: word) ?? compression }
@@ -140,22 +140,23 @@ struct ServerConfiguration: Sendable {
 // MARK: - Limits of a running node
 
 extension ServerConfiguration {
-    /// Takes the limits that can change while the node runs.
+    /// Adopts the limits that can change while the node runs.
     func takeLimits(of newer: ServerConfiguration) {
         storageStallLimit.value = newer.storageStallLimit.value
         snapshots.bytesPerSecond.value = newer.snapshots.bytesPerSecond.value
     }
 }
 
-// MARK: - Addresses that are told
+// MARK: - Advertised addresses
 
 extension ServerConfiguration {
-    /// Settles what peers and clients are told, before anybody is: a member of a cluster that listens on every address
-    /// of its machine, and was given no `--advertise`, takes the entry of `--peers` that leads to this machine, or else
-    /// the address of the interface that leads to the peers. May wait for the resolver.
+    /// Chooses the advertised host of a cluster member that listens on a wildcard and has no `--advertise`.
     ///
-    /// A node that is alone keeps the address that leads nowhere: its clients stay with the one by which they came.
-    /// - Returns: the address that was found; nil when there was nothing to find.
+    /// Uses the entry of `--peers` that resolves to this machine, or else the interface that routes to the peers. Call
+    /// it before any address is advertised. May block on the resolver.
+    ///
+    /// A single node keeps the wildcard: its clients keep using the address that they connected to.
+    /// - Returns: the chosen address; nil if no choice was needed.
     mutating func settleAddresses(isMember: Bool) throws(ServerError) -> ListenAddress? {
         guard isMember else { return nil }
         try Self.check(port: address)
@@ -170,8 +171,7 @@ extension ServerConfiguration {
         return advertised.address(of: .grpc, bound: address)
     }
 
-    /// Where clients reach the listeners that are open, for `/status`; without those that only the client knows how to
-    /// reach.
+    /// The advertised addresses of the open listeners, for `/status`. Omits addresses that can't be dialed.
     var toldAddresses: [(listener: String, address: String)] {
         [(Advertised.Listener.grpc, address), (.http, http), (.resp, resp)].compactMap { listener, bound in
             guard let told = bound.map({ advertised.address(of: listener, bound: $0) }), told.isDialable else {
@@ -181,7 +181,7 @@ extension ServerConfiguration {
         }
     }
 
-    /// Fails when one of the listeners could not be bound, before anything is made.
+    /// Throws if a listener can't be bound. Runs before the node creates anything.
     func checkListeners() throws(CommandError) {
         try address.checkListener("gRPC", option: "--address")
         try http?.checkListener("HTTP", option: "--http")

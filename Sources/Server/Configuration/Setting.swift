@@ -1,6 +1,6 @@
-// The settings of a node, in one table: name, what a value must look like, what it is for. Flags, environment and
-// configuration file are checked against it, and Docs/Configuration.md is compared with it by a test. A value that it
-// does not allow must never be skipped: a node that overlooks a wrong `peers` forms a cluster of its own.
+// The table of a node's settings: name, allowed values and purpose. Flags, environment and configuration file are
+// checked against it, and a test compares Docs/Configuration.md with it. An invalid value must never be ignored: a node
+// that ignores a wrong `peers` forms a cluster of its own.
 import FaultyIO
 import IOBackend
 import Logging
@@ -29,7 +29,7 @@ struct Setting: Hashable, Sendable {
     /// Nested names in the file, below `strata`.
     let path: [String]
     let kind: Kind
-    /// When nothing is given.
+    /// Describes the default.
     let standard: String
     /// SIGHUP changes it while the node runs.
     let isReloadable: Bool
@@ -40,7 +40,7 @@ struct Setting: Hashable, Sendable {
         self.isReloadable = isReloadable
     }
 
-    /// By its last name, so that nobody can forget to say so: such a value is never shown.
+    /// Whether the value must never be shown. Derived from the name, so that nobody can forget to declare it.
     var isSecret: Bool { ["password", "secret", "token"].contains(path.last) }
 
     /// `strata.peer.port`.
@@ -206,7 +206,7 @@ extension Setting {
         }
     }
 
-    /// The items of a text with commas, without blanks around them; of a blank text none.
+    /// Splits a text at commas and trims spaces. A blank text has no items.
     static func items(_ text: String) -> [String] {
         let items = text.split(separator: ",", omittingEmptySubsequences: false).map { item in
             String(item.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())

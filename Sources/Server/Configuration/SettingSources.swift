@@ -1,12 +1,11 @@
-// Where settings come from, each source checked against the table before anything is started: the environment, and the
-// configuration file with its types. What a source has and the table does not is refused with the nearest name.
-// The result of a source is text by setting, which the flags go before.
+// Reads settings from the environment and the configuration file, and validates them before anything starts. An unknown
+// name is refused with a suggestion. Each source yields one string for each setting that it has.
 import Configuration
 import Foundation
 
 /// The values of one source.
 struct SettingValues: Sendable {
-    /// As an operator would look for it: "the environment", "the configuration file strata.json".
+    /// The source's name in messages: "the environment", "the configuration file strata.json".
     let source: String
     private(set) var texts: [Setting: String] = [:]
 
@@ -14,13 +13,13 @@ struct SettingValues: Sendable {
         self.source = source
     }
 
-    /// Takes a checked value.
+    /// Stores a value that the caller has validated.
     mutating func set(_ setting: Setting, _ text: String) {
         texts[setting] = text
     }
 
-    /// `port` is short for `address`, within one source.
-    /// - Parameters: how this source calls the two.
+    /// Expands the shorthand `port` into `address`, within this source.
+    /// - Parameter name: returns a setting's name in this source, for the error message.
     func resolved(calling name: (Setting) -> String) throws(ServerError) -> SettingValues {
         guard let port = texts[.port] else { return self }
         guard texts[.address] == nil else {
@@ -32,7 +31,7 @@ struct SettingValues: Sendable {
         return values
     }
 
-    /// For ConfigReader, which puts the sources on top of each other.
+    /// The values as a provider for `ConfigReader`, which merges the sources.
     var provider: InMemoryProvider {
         var values: [AbsoluteConfigKey: ConfigValue] = [:]
         for (setting, text) in texts {
@@ -45,8 +44,8 @@ struct SettingValues: Sendable {
 // MARK: - The environment
 
 extension SettingValues {
-    /// Takes the variables that begin with `STRATA_`.
-    /// - Throws: for one that is no setting, or whose value is not usable.
+    /// Reads the variables that begin with `STRATA_`.
+    /// - Throws: `ServerError` if a variable is unknown or has an invalid value.
     init(environment: [String: String]) throws(ServerError) {
         self.init(source: "the environment")
         let known = Setting.all.map(\.variable) + [Setting.fileVariable]
@@ -66,8 +65,8 @@ extension SettingValues {
         self = try resolved(calling: \.variable)
     }
 
-    /// Kubernetes sets variables for each service of a namespace: a service that is called `strata`, or `strata-…`, has
-    /// some that begin as ours do (`STRATA_SERVICE_HOST`, `STRATA_PORT=tcp://…`, `STRATA_PORT_9092_TCP_ADDR`).
+    /// Whether Kubernetes set the variable for a service named `strata` or `strata-…`. Such variables share our prefix:
+    /// `STRATA_SERVICE_HOST`, `STRATA_PORT=tcp://…`, `STRATA_PORT_9092_TCP_ADDR`.
     private static func isServiceLink(_ variable: String, _ text: String) -> Bool {
         if variable.hasSuffix("_SERVICE_HOST") || variable.contains("_SERVICE_PORT") { return true }
         if variable.hasSuffix("_PORT"), text.contains("://") { return true }
@@ -80,7 +79,7 @@ extension SettingValues {
 // MARK: - The file
 
 extension SettingValues {
-    /// More bytes than a configuration file has.
+    /// The size limit of a configuration file.
     static let fileBytesMax = 1024 * 1024
 
     /// Reads a configuration file, YAML or JSON by its name: `{"strata": {"id": "node1", "peers": [":7002", ":7003"],
@@ -116,7 +115,7 @@ extension SettingValues {
         } catch {
             throw .configuration("\(source) is not \(isYAML ? "YAML" : "JSON"): \(error); \(example)")
         }
-        // JSON is YAML too, as good as always; without it the sentences name no line.
+        // Almost all JSON is valid YAML. If this parse fails, errors have no line numbers.
         let lines = try? YAMLDocument(text)
         guard case .object(let top) = document else {
             throw .configuration("\(source) holds \(document.kind); an object is expected: \(example)")
@@ -140,7 +139,7 @@ extension SettingValues {
         self = try resolved(calling: \.key)
     }
 
-    /// - Parameter place: the source, and the line of a key when it is known.
+    /// Validates and stores nested fields. `place` gives a key's source and, if known, its line for error messages.
     private mutating func take(
         _ fields: [JSONValue.Field], below path: [String], place: ([String]) -> String
     ) throws(ServerError) {
@@ -168,7 +167,7 @@ extension SettingValues {
         }
     }
 
-    /// A value in the JSON types that are natural for its setting, as the text that a flag would have.
+    /// Checks that a JSON value suits its setting, and converts it to the text that a flag would have.
     private func text(
         of value: JSONValue, for setting: Setting, _ place: ([String]) -> String
     ) throws(ServerError) -> String {
@@ -189,7 +188,7 @@ extension SettingValues {
         return text
     }
 
-    /// Nil unless all are texts of one item each.
+    /// Joins the items with commas. Returns nil unless each is a non-empty string without a comma.
     private static func joined(_ items: [JSONValue]) -> String? {
         var texts: [String] = []
         for item in items {

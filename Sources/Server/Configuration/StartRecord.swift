@@ -1,6 +1,6 @@
-// `node/starts.json`: how often this data folder was started, and the newest starts of the other members that this node
-// has heard of. By them members tell a copy of a folder from the folder itself. The count must be on disk before
-// anybody hears of the start: two starts with one number look like two copies.
+// `node/starts.json`: the start counter of this data folder, and the newest known start of each other member. Members
+// use them to detect a copied folder. The counter must be on disk before a peer learns of the start, because two starts
+// with the same number look like two copies.
 import Cluster
 import FileIO
 import Foundation
@@ -34,15 +34,15 @@ struct StartRecord: Sendable {
 
     /// This start.
     let run: NodeRun
-    /// What the folder remembered of the other members.
+    /// The stored starts of the other members.
     let peers: KnownRuns
     private let path: String
     private let fileSystem: any FileSystem
 
     /// Counts a start of the data folder `folder`, durably.
     ///
-    /// A count that is missing or damaged begins at the clock's seconds, far above what the peers remember of a folder
-    /// that counts from there one by one: to lose it must not shut a member out.
+    /// A missing or damaged counter restarts at the Unix time in seconds. The old counter began the same way and grew
+    /// by one per start, so the new one is far higher. Losing the file therefore doesn't lock a member out.
     init(folder: String, fileSystem: any FileSystem, seconds: UInt64 = UInt64(max(1, Date().timeIntervalSince1970)))
         throws
     {

@@ -1,21 +1,20 @@
-// The position of every switch of this node, in the words that metrics, logs and results use. A figure without them
-// means nothing.
+// The values of this node's options, named as in metrics, logs and results. A measurement is meaningless without them.
 import IOBackend
 import Memory
 import Storage
 
 struct Switches: Sendable {
-    /// Who does disk I/O.
+    /// The disk I/O backend.
     var io = IOBackendKind.posix
     var allocator = AllocatorKind.arena
     var engine = StorageEngineKind.lsm
     /// How peers talk.
     var transport = PeerTransportKind.tcp
-    /// What the disk is made to do wrong, when something is.
+    /// The injected disk faults, if any.
     var fault: String?
     /// Leases for `consistency=lease`; the same on all nodes of a cluster.
     var leases = LeaseSwitch.off
-    /// What an acknowledged write has been through.
+    /// The durability guarantee of an acknowledged write.
     var durability = "quorum-fsync"
 
     var labels: [(name: String, value: String)] {
@@ -27,8 +26,8 @@ struct Switches: Sendable {
     }
 }
 
-/// Whether members promise their leader not to help another for a while, so that it may answer reads alone. Makes
-/// failover slower by up to that while.
+/// Whether members promise their leader not to vote for another node during a lease, so that the leader can serve reads
+/// locally. Delays failover by up to the lease's duration.
 enum LeaseSwitch: String, Sendable, CaseIterable {
     case off, on
 }

@@ -1,18 +1,17 @@
-// Reads a configuration file as YAML, and finds the line of each key: JSON is YAML too, so this serves both kinds of
-// file. Only what JSON can say is taken: a word such as `on` or `0640` must never become something else than was
-// written, as it does in YAML 1.1.
+// Reads a configuration file as YAML and finds the line of each key. JSON is also YAML, so this serves both formats.
+// Only JSON's types are accepted: unlike in YAML 1.1, `on` and `0640` stay as they were written.
 import Yams
 
 /// A configuration file with the places of its keys.
 struct YAMLDocument {
-    /// Values of one file, aliases counted each time: a few lines of them can stand for billions.
+    /// The most values in one file, counting every expansion of an alias: a few aliases can expand to billions.
     static let valuesMax = 10_000
-    /// Mappings and lists within each other.
+    /// The deepest nesting of mappings and lists.
     static let depthMax = 32
 
     private let root: Node?
 
-    /// - Throws: ``JSONFailure`` with the place of what is not YAML.
+    /// - Throws: `JSONFailure` with the position of the syntax error.
     init(_ text: String) throws(JSONFailure) {
         do {
             root = try Yams.compose(yaml: text)
@@ -29,7 +28,7 @@ struct YAMLDocument {
         return try root.map { node throws(JSONFailure) in try Self.value(of: node, depth: 0, &left) } ?? .null
     }
 
-    /// The line of a key, from 1, or of the nearest one around it that is there.
+    /// Returns the 1-based line of a key, or of its nearest existing parent.
     func line(of path: [String]) -> Int? {
         var (node, line) = (root, root?.mark?.line)
         for name in path {

@@ -1,5 +1,5 @@
-// `Server doctor`: looks at a machine as a node that is started there would find it, and says what to mend. It takes
-// the node's own options. It changes nothing but a file of its own, which it removes.
+// `Server doctor`: checks whether a machine can run a node with the given options, and suggests fixes. It writes only
+// one temporary file, which it removes.
 import ArgumentParser
 import Base
 import Foundation

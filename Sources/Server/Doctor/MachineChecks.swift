@@ -1,5 +1,4 @@
-// What `Server doctor` looks at on the machine itself: limits, memory, the kernel's disk interface, and the disk, by
-// writing to it as a log does.
+// The local checks of `Server doctor`: open-file limit, memory, io_uring, disk space and sync latency.
 import FileIO
 import Foundation
 import IOBackend
@@ -25,7 +24,7 @@ enum MachineChecks {
         let text = (try? String(contentsOfFile: "/proc/meminfo", encoding: .utf8)) ?? ""
         let line = text.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
         let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
-        // A container's own bound, of version 2 of control groups; "max" when there is none.
+        // The container's limit (cgroup v2); "max" if there is none.
         let bound = (try? String(contentsOfFile: "/sys/fs/cgroup/memory.max", encoding: .utf8))
             .flatMap { UInt64($0.trimmingCharacters(in: .whitespacesAndNewlines)) }
         guard let available = [machine, bound].compactMap({ $0 }).min() else {

@@ -1,12 +1,12 @@
-// What `Server doctor` looks at in the network: whether the node's ports are free, whether the names of its peers lead
-// somewhere, and whether the clocks of those that run agree with this machine's.
+// The network checks of `Server doctor`: the node's ports are free, its peers' names resolve, and the clocks of running
+// peers agree with this machine's.
 import Foundation
 import NIOCore
 import NIOPosix
 import StrataClient
 
 struct NetworkChecks {
-    /// Clocks that differ by more are wrong: timestamps of records, retention and sessions go by them.
+    /// The largest acceptable clock skew. Record timestamps, retention and sessions depend on the clocks.
     static let clockSecondsMax = 1.0
     private static let patience = Duration.seconds(2)
 
@@ -31,7 +31,7 @@ struct NetworkChecks {
         return findings
     }
 
-    /// Listens for a moment.
+    /// Checks that a port is free by binding it briefly.
     private func port(_ address: ListenAddress, _ option: String) async -> DoctorFinding {
         do {
             let channel = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup)

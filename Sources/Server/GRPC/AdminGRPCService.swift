@@ -9,7 +9,7 @@ import SwiftProtobuf
 /// `strata.v1.Admin` over a node's topics.
 struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     let topics: any TopicAdministration
-    /// What this node says of itself.
+    /// Returns this node's details.
     let node: @Sendable () -> NodeDetails
     let pending: PendingRequests
 
@@ -125,7 +125,7 @@ extension AdminGRPCService {
 }
 
 extension [String: String] {
-    /// Settings of a topic as a request names them.
+    /// Parses the topic settings of a request.
     func asTopicSettings() -> Result<[TopicSettings.Change], RequestError> {
         Result { () throws(RequestError) in
             var changes: [TopicSettings.Change] = []

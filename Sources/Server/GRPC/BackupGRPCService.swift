@@ -1,5 +1,5 @@
-// Copies of a node's groups over gRPC. A piece is read from the disk once the one before was sent, so
-// that a slow reader slows down its copy and nothing else.
+// Streams copies of a node's groups over gRPC. A chunk is read from disk only after the previous one was sent, so that
+// a slow reader delays only its own copy.
 import Cluster
 import Foundation
 import GRPCCore
@@ -10,7 +10,7 @@ import SwiftProtobuf
 
 /// `strata.v1.Backup` over a node's groups.
 struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
-    /// Milliseconds until a copy begins: the store's memory is written to files first.
+    /// How long a copy may take to begin: the store flushes its memory to files first.
     static let beginMilliseconds: Int64 = 60_000
 
     let backups: any BackupService
@@ -34,7 +34,7 @@ struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         let copy = try await pending.run(.read, within: Self.beginMilliseconds) {
             backups.backup(group, completion: $0)
         }.orStatus()
-        // Its files are removed with the last reference.
+        // Releasing the last reference deletes the copy's files, so release it on the I/O queue.
         defer { reading.async { withExtendedLifetime(copy) {} } }
         while let piece = try await next(of: copy) {
             try await response.write(

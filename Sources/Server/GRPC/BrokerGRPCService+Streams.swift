@@ -10,9 +10,9 @@ import StrataProtocol
 import SwiftProtobuf
 
 extension BrokerGRPCService {
-    /// Reads on while batches are in flight, up to `ProduceWindow`'s bounds; answers carry their request's id and come
-    /// in any order. Ends after the last answer when the client closes its side; with UNAVAILABLE, also after the last
-    /// answer, when the server shuts down before that.
+    /// Pipelines produce requests up to the limits of `ProduceWindow`. Answers carry their request's ID and come in any
+    /// order. The stream ends after the last answer: normally if the client closes its side, or with UNAVAILABLE if the
+    /// server shuts down first.
     func produceStream(
         request: RPCAsyncSequence<Strata_V1_ProduceRequest, any Error>,
         response: RPCWriter<Strata_V1_ProduceResponse>, context: ServerContext
@@ -32,7 +32,7 @@ extension BrokerGRPCService {
                     while let batch = await window.next() { try await response.write(contentsOf: batch) }
                     return true
                 }
-                // The writer is the last to end: the reader may still wait for a client that says no more.
+                // Wait for the writer only: the reader may still be waiting for an idle client.
                 var refusal: AccessRefusal?
                 var isWritten = false
                 while !isWritten, let result = await group.nextResult() {
@@ -49,7 +49,7 @@ extension BrokerGRPCService {
         }
     }
 
-    /// A batch beyond a rate is answered as not stored, and the stream goes on.
+    /// Returns the request's batch. A batch over a rate limit is answered as not stored, and the stream continues.
     private static func batchWithinRates(_ request: Strata_V1_ProduceRequest) throws(RequestError) -> [UInt8] {
         let caller = Caller.ofCall
         do { try caller.admit() } catch { throw .unavailable(error.sentence) }
@@ -71,17 +71,17 @@ extension BrokerGRPCService {
         let bytes = batch.count
         guard await window.enter(bytes: bytes) else { return false }
         func begin() { start(request, batch) { window.answer($0, bytes: bytes) } }
-        // It is unpacked before it is stored.
+        // A compressed batch is decompressed before it is stored, so keep it off the event loops.
         if RecordBatchView.isCompressed(batch) { await besideEventLoops { begin() } } else { begin() }
         return true
     }
 
-    /// Ends with DATA_LOSS at a batch that can't be read, behind everything that stands before it; the status says from
-    /// which offset to go on.
+    /// Streams decoded records. At an unreadable batch, sends all earlier records and ends with DATA_LOSS. The status
+    /// carries the offset to resume from.
     func consume(
         request: Strata_V1_ConsumeRequest, response: RPCWriter<Strata_V1_LogEntry>, context: ServerContext
     ) async throws {
-        // Every record is decoded.
+        // Decoding every record would delay the event loops.
         try await besideEventLoops { try await writeRecords(of: request, to: response) }
     }
 
@@ -106,8 +106,8 @@ extension BrokerGRPCService {
         }
     }
 
-    /// Writes a batch's records in pieces, so that a slow consumer holds back the decoding rather than fill the
-    /// writer's queue.
+    /// Writes a batch's records in chunks, so that a slow consumer throttles decoding instead of filling the writer's
+    /// queue.
     private static func write(
         _ reader: inout RecordReader, from offset: UInt64, highWatermark: UInt64,
         to response: RPCWriter<Strata_V1_LogEntry>
@@ -127,7 +127,7 @@ extension BrokerGRPCService {
         request: Strata_V1_ConsumeRequest, response: RPCWriter<Strata_V1_RecordBatches>, context: ServerContext
     ) async throws {
         try await pump(request) { offset, offsets in
-            // Before the first record comes, so that a stream that breaks until then is resumed where it began.
+            // Send the start offset first, so that the client can resume there if the stream breaks before any record.
             try await response.write(
                 .with {
                     $0.startOffset = offset
@@ -149,14 +149,13 @@ extension BrokerGRPCService {
     private static let fetchBytesDefault: UInt32 = 1024 * 1024
     /// How long a fetch at the end waits for more.
     private static let followMilliseconds: UInt32 = 500
-    /// The longest that a client may have records held for more.
+    /// The longest linger time that a client may request.
     private static let gatherMillisecondsMax: UInt32 = 60_000
-    /// Between two fetches of a consumer for which there is no place among those that wait at the partition's end.
+    /// The polling interval of a consumer when the partition's list of waiters is full.
     private static let unwaitedPause = Duration.milliseconds(100)
 
-    /// Fetches from the asked position on and delivers what is found, with the offset that it was asked from. Without
-    /// `follow` it ends at the high watermark that was there at the beginning; with it, only with a status that says
-    /// why.
+    /// Fetches from the requested position on, and passes each result and its fetch offset to `deliver`. Without
+    /// `follow`, stops at the initial high watermark. With `follow`, ends only by throwing a status.
     private func pump(
         _ request: Strata_V1_ConsumeRequest, begin: (UInt64, PartitionOffsets) async throws -> Void = { _, _ in },
         deliver: (FetchedBatches, UInt64) async throws -> Void
@@ -168,7 +167,7 @@ extension BrokerGRPCService {
             try await pump(request, observation, end, begin: begin, deliver: deliver)
         } catch {
             observation.end(RequestOutcome(error))
-            // A client that leaves, as every follower does at last, is no failure that belongs in the log.
+            // Every following consumer disconnects eventually. Don't log that as a failure.
             throw end.isReached ? error : operations.consume.named(error)
         }
     }
@@ -200,7 +199,7 @@ extension BrokerGRPCService {
             let wait = request.follow ? Self.followMilliseconds : 0
             while !end.isReached {
                 if !request.follow, offset >= offsets.highWatermark { return }
-                // A follower whose permission is gone is ended also while no records come.
+                // A revoked permission ends the stream even while no records arrive.
                 try Caller.ofCall.require(.read, .topic(request.topic))
                 let (from, begun) = (offset, ContinuousClock.now)
                 let fetched: FetchedBatches
@@ -249,8 +248,8 @@ extension BrokerGRPCService {
         }
     }
 
-    /// Holds the records at a partition's end until there are as many as the client wants in one message, or its time
-    /// is over. What goes wrong meanwhile is found by the next fetch.
+    /// Lingers at a partition's end until the records reach the client's `minBytes` or its wait time expires. Ignores
+    /// errors, because the next fetch reports them.
     private func gather(
         _ request: Strata_V1_ConsumeRequest, behind first: FetchedBatches, atMost bytesMax: Int, _ end: StreamEnd
     ) async -> FetchedBatches {
@@ -262,7 +261,7 @@ extension BrokerGRPCService {
         while found.bytes.count < wanted, !end.isReached {
             let left = (deadline - .now) / .milliseconds(1)
             let room = bytesMax - found.bytes.count
-            // Nothing means that the time is over, or that too many wait already.
+            // An empty result means that the time is up, or that the partition has too many waiters.
             guard left >= 1,
                 let more = try? await fetch(
                     request, from: found.nextOffset, atMost: room, wait: UInt32(left), end
@@ -275,8 +274,8 @@ extension BrokerGRPCService {
         return found
     }
 
-    /// Where to begin. "Latest" is the high watermark of a leader that has confirmed itself, never that of a node which
-    /// does not know it yet.
+    /// Resolves the start position. "Latest" is the high watermark in `offsets`, which comes from a confirmed leader
+    /// unless the request allows followers.
     private func startOffset(
         _ request: Strata_V1_ConsumeRequest, in offsets: PartitionOffsets, _ end: StreamEnd
     ) async throws -> UInt64 {
@@ -301,7 +300,7 @@ extension BrokerGRPCService {
         }
     }
 
-    /// The asked records were removed, or there is nothing yet. Says where reading may go on.
+    /// The error for an offset that was removed or doesn't exist yet. It carries the nearest valid offset.
     private static func outOfRange(
         _ request: Strata_V1_ConsumeRequest, at offset: UInt64, _ offsets: PartitionOffsets
     ) -> RPCError {
@@ -316,7 +315,7 @@ extension BrokerGRPCService {
         return error
     }
 
-    /// The records that were being read are gone, and those that have their offsets now are others.
+    /// The error for a topic that was deleted and recreated: its offsets now refer to other records.
     private static func replaced(_ request: Strata_V1_ConsumeRequest) -> RPCError {
         RequestError.invalid(
             .unknownTopic,
@@ -348,7 +347,7 @@ extension BrokerGRPCService {
             metadata: [StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorNotEnoughReplicas.rawValue)"])
     }
 
-    /// A stored batch that can't be read, and where the next one begins.
+    /// The error for an unreadable batch. It carries the offset of the next batch.
     private static func unreadable(
         _ request: Strata_V1_ConsumeRequest, _ start: Int64, _ next: UInt64, _ error: RecordsError
     ) -> RPCError {

@@ -15,7 +15,6 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
     let pending: PendingRequests
     let operations: GRPCOperations
 
-    /// - Parameter operations: counts that somebody exposes.
     init(
         broker: any BrokerService, pending: PendingRequests = .shared,
         operations: GRPCOperations = GRPCOperations()
@@ -69,8 +68,8 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
         }
     }
 
-    /// The node's picture; fails as UNAVAILABLE while the node has just started and can't tell which topics there are.
-    /// It has only the topics for which the caller has a permission.
+    /// Returns this node's view of the cluster, with only the topics for which the caller has a permission. Fails with
+    /// UNAVAILABLE while a starting node doesn't know the topics yet.
     private func describe(_ topics: [String]) async throws -> ClusterDescription {
         var cluster = try await pending.run(.read) {
             broker.describe(topics: topics, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
@@ -84,7 +83,7 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
         request: Strata_V1_InitProducerRequest, context: ServerContext
     ) async throws -> Strata_V1_InitProducerResponse {
         let result = await pending.run(.write) { broker.initProducer(completion: $0) }
-        // As from a server that does not know the call, so that clients need to know one answer only.
+        // Answer UNIMPLEMENTED, like a server without this call, so that clients handle only one case.
         if case .failure(.invalid(.unsupported, _)) = result { _ = try result.orStatus() }
         return .with { response in
             switch result {
@@ -143,8 +142,7 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
             respond(response)
         }
         guard let waiting else { return }
-        // A leader is waited for a little less than the client waits, so that it hears "not written" rather than
-        // nothing.
+        // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
         let patience = min(milliseconds - milliseconds / 4, Int64(BrokerLimits.readyWaitMilliseconds))
         broker.produce(
             topic: request.topic, partition: request.partition, batch: batch, acks: acks,

@@ -15,7 +15,7 @@ enum StatusMetadata {
     static let leaderID = "strata-leader-id"
     /// host:port of its gRPC listener.
     static let leaderAddress = "strata-leader-address"
-    /// Where reading may go on: behind a record batch that can't be read, or at the nearest offset that is there.
+    /// The offset to resume from: after an unreadable batch, or the nearest valid offset.
     static let nextOffset = "strata-next-offset"
 }
 
@@ -42,7 +42,7 @@ extension RequestError {
             case .sequenceForgotten, .duplicateSequence: .errorDuplicateSequenceNumber
             case .outOfOrderSequence: .errorOutOfOrderSequenceNumber
             case .staleProducerEpoch: .errorInvalidProducerEpoch
-            // Also what a newer node calls wrong.
+            // Includes reasons that only a newer node knows.
             default: .errorInvalidRecord
             }
         }

@@ -19,7 +19,7 @@ struct GRPCListener: Service {
     let logger: Logger
     var access = AccessInterceptor(authenticator: .off, rules: GRPCRules())
 
-    /// How long calls may take to end after their connections. What is left then ends with the process.
+    /// How long to wait for calls after closing their connections. Remaining calls end with the process.
     private static let closingPeriod = Duration.seconds(2)
 
     func run() async throws {
@@ -29,16 +29,16 @@ struct GRPCListener: Service {
                 address: address, diagnostics: diagnostics, connections: connections, open: open, gate: gate),
             services: services, interceptorPipeline: operations.interceptors + access.pipeline)
         let (serving, served) = AsyncStream<Result<Void, any Error>>.makeStream()
-        // Nobody's child, because nobody may cancel it: see OpenConnections. Its calls are its children and inherit the
-        // executor.
+        // The task is unstructured because it must never be cancelled: see `OpenConnections`. Calls are its children
+        // and inherit the executor.
         Task(executorPreference: GRPCServerSettings.executor) {
             do { served.yield(.success(try await server.serve())) } catch { served.yield(.failure(error)) }
         }
         let end = await withTaskGroup(of: Result<Void, any Error>?.self) { group in
             group.addTask { await serving.first { _ in true } }
             group.addTask {
-                // A server that is stopped before it listens fails, or never tells its address. So a stop waits for
-                // this. Nil when it can't listen, which `serve()` throws.
+                // Wait until the server listens: if stopped earlier, it fails or never reports its address. If it can't
+                // listen, the result is nil and `serve()` throws.
                 if (try? await server.listeningAddress) != nil {
                     logger.info("gRPC is listening", metadata: ["address": "\(address)"])
                 }

@@ -1,5 +1,5 @@
-// What gRPC clients ask for, as operations of `RequestMetrics`. Calls with one answer are counted around their method
-// by an interceptor. What is a part of a stream, or is more than one operation, is counted by its service.
+// Maps gRPC calls to the operations of `RequestMetrics`. An interceptor counts unary calls. The services themselves
+// count stream messages, and calls that map to more than one operation.
 import Base
 import Cluster
 import GRPCCore
@@ -15,7 +15,7 @@ struct GRPCOperations: Sendable {
     let joinGroup: OperationMetrics
     /// Any other heartbeat.
     let heartbeat: OperationMetrics
-    /// By method, of the calls that the interceptor counts.
+    /// The operation of each method that the interceptor counts.
     private let calls: [MethodDescriptor: OperationMetrics]
     private let tracer: TraceFile?
 
@@ -41,7 +41,7 @@ struct GRPCOperations: Sendable {
             Keys.OpenSession.descriptor: session, Keys.CloseSession.descriptor: session,
             Grpc_Health_V1_Health.Method.Check.descriptor: operation("Status"),
         ]
-        // What people and their tools do now and then.
+        // Occasional calls of operators and their tools.
         let administration = [
             Broker.CreateTopic.descriptor, Broker.ListTopics.descriptor, Groups.ListGroups.descriptor,
             Groups.DescribeGroup.descriptor, Groups.DeleteGroup.descriptor, Groups.ResetOffsets.descriptor,
@@ -51,7 +51,7 @@ struct GRPCOperations: Sendable {
         self.calls = calls
     }
 
-    /// For a server: calls are counted where they have one answer, so that streams pass without a detour.
+    /// The server's interceptors. Only unary calls are observed, so that streams have no counting overhead.
     var interceptors: [ConditionalInterceptor<any ServerInterceptor>] {
         let observer: ConditionalInterceptor<any ServerInterceptor> = .apply(
             CallObserver(calls: calls), to: .methods(Set(calls.keys)))
@@ -126,8 +126,7 @@ struct GRPCOperations: Sendable {
 }
 
 extension OperationMetrics {
-    /// An error with the name of its request in the metadata, when the node could not serve it; see
-    /// ``FailedRequests``.
+    /// Adds the request's ID to the error's metadata if the node could not serve the request; see `FailedRequests`.
     func named<Failure: Error>(_ error: Failure, given: String? = nil) -> Failure {
         guard var status = error as? RPCError,
             let name = nameFailure(RequestOutcome(status), why: status.message, given: given)
@@ -138,7 +137,7 @@ extension OperationMetrics {
 }
 
 extension RequestOutcome {
-    /// Of a call that ended with a status.
+    /// Classifies a call that ended with an error status.
     init(_ error: any Error) {
         self =
             switch (error as? RPCError)?.code {
@@ -187,7 +186,7 @@ extension Strata_V1_GroupHeartbeatResponse: AnswerWithError { var outcome: Reque
 extension Strata_V1_LeaveGroupResponse: AnswerWithError { var outcome: RequestOutcome { error.outcome } }
 extension Strata_V1_CommitOffsetsResponse: AnswerWithError { var outcome: RequestOutcome { error.outcome } }
 extension Strata_V1_CommitManyResponse: AnswerWithError {
-    /// That of the first commit that failed.
+    /// The outcome of the first commit that failed.
     var outcome: RequestOutcome { commits.lazy.map(\.outcome).first { $0 != .ok } ?? .ok }
 }
 extension Strata_V1_FetchOffsetsResponse: AnswerWithError { var outcome: RequestOutcome { error.outcome } }

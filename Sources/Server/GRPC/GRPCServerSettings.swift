@@ -1,5 +1,5 @@
-// How Strata's gRPC listener is tuned (DESIGN §3.10). The defaults of the transport suit neither small round trips
-// (they hold a flush back for 100 µs) nor bulk (a 64 KiB window).
+// The tuning of the gRPC listener (DESIGN §3.10). The transport's defaults suit neither small round trips (they delay a
+// flush by 100 µs) nor bulk transfers (a 64 KiB window).
 import Cluster
 import GRPCCore
 import GRPCNIOTransportHTTP2
@@ -16,17 +16,17 @@ enum GRPCServerSettings {
     /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
     /// RESOURCE_EXHAUSTED.
     static let requestBytesMax = KeyValueLimits.valueBytesMax + 2 * KeyValueLimits.keyBytesMax
-    /// Calls under way on one connection; a client lets further ones wait. It must be announced: to a client that is
-    /// told nothing there is no limit, and the HTTP/2 library ends a connection, with all its calls, at the 101st.
+    /// The most concurrent calls on one connection; clients queue further calls. The limit must be announced. Otherwise
+    /// clients assume none, and the HTTP/2 library closes the whole connection at the 101st call.
     static let callsMax = 1024
-    /// A client that is silent for so long is asked whether it still lives, so that streams to dead machines end.
+    /// The idle time after which the server pings a client, so that streams to dead machines end.
     static let keepaliveSeconds = 10
     static let keepaliveTimeoutSeconds = 5
-    /// Clients may ask as often, with or without calls, to notice a dead node.
+    /// The shortest allowed interval of the pings by which a client detects a dead node, with or without calls.
     static let clientPingSecondsMin = 1
 
-    /// Of all gRPC connections and calls. Peers that talk over TCP are on other loops, so that no client's large batch
-    /// holds up their heartbeats.
+    /// Runs all gRPC connections and calls. The TCP peer transport uses other event loops, so that a client's large
+    /// batch can't delay its heartbeats.
     static let executor = EventLoopExecutor(MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount))
 
     private static func config(
@@ -34,7 +34,8 @@ enum GRPCServerSettings {
     ) -> HTTP2ServerTransport.Posix.Config {
         .defaults { config in
             config.channelDebuggingCallbacks.onBindTCPListener = { channel in
-                // As the other listeners: with NIO's 128, a burst of connections makes the kernel drop those of peers.
+                // Same backlog as the other listeners. With NIO's 128, a burst makes the kernel drop peers'
+                // connections.
                 channel.setOption(.backlog, value: 1024).flatMap {
                     AcceptPause.install(on: channel, listener: "gRPC", diagnostics: diagnostics)
                 }
@@ -72,7 +73,7 @@ enum GRPCServerSettings {
     /// - Parameters:
     ///   - diagnostics: told when connections can't be accepted.
     ///   - connections: counts the connections and their bytes.
-    ///   - open: is told of the connections.
+    ///   - open: tracks the connections, to close them at shutdown.
     ///   - gate: limits the connections, and gives them TLS.
     /// - Throws: `CommandError` when the name is not known.
     static func transport(

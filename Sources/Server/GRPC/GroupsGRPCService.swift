@@ -17,7 +17,6 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     let pending: PendingRequests
     let operations: GRPCOperations
 
-    /// - Parameter operations: counts that somebody exposes.
     init(
         groups: any ConsumerGroupService, pending: PendingRequests = .shared,
         operations: GRPCOperations = GRPCOperations()
@@ -61,7 +60,7 @@ struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
         return .with { response in result.failure.map { response.error = Strata_V1_GroupError($0) } }
     }
 
-    /// Partitions, which are sorted, by topic; those of a topic that is gone are left out.
+    /// Groups sorted partitions by topic and adds the topics' names. Omits deleted topics.
     private func named(_ partitions: [TopicPartition]) -> [Strata_V1_TopicPartitions] {
         var topics: [Strata_V1_TopicPartitions] = []
         for partition in partitions {
@@ -257,7 +256,7 @@ extension Strata_V1_GroupSummary {
 }
 
 extension Strata_V1_GroupMember {
-    /// Without its assignment.
+    /// Converts a member, except for its assignment.
     fileprivate init(_ member: GroupMemberDescription) {
         self.init()
         id = member.id
@@ -270,7 +269,7 @@ extension Strata_V1_GroupMember {
 }
 
 extension Strata_V1_GroupError {
-    /// A failure with Kafka's number.
+    /// Converts a failure to Kafka's error code.
     init(_ error: RequestError) {
         self.init()
         message = "\(error)"
@@ -284,7 +283,7 @@ extension Strata_V1_GroupError {
         case .invalid(.unknownTopic, _): code = .groupErrorUnknownTopicOrPartition
         case .invalid(let kind, _):
             let number = kind.groupErrorCode.map { Int($0) }
-            // Also what a newer version refuses for a reason that this one does not know.
+            // The fallback also covers reasons that only a newer version knows.
             code = number.flatMap { Strata_V1_GroupErrorCode(rawValue: $0) } ?? .groupErrorInvalidRequest
         }
     }

@@ -7,14 +7,14 @@ import SwiftProtobuf
 
 /// `grpc.health.v1.Health` for the whole server and for each of its services, which serve together or not at all.
 struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
-    /// Between two looks at the node while somebody watches.
+    /// How often `watch` polls the node's status.
     private static let interval = Duration.milliseconds(250)
 
     let node: any NodeStatusService
-    /// Full names.
+    /// The fully qualified names of the services.
     let services: [String]
 
-    /// Nil for a service that there is not.
+    /// Returns nil for an unknown service.
     private func status(of service: String) -> Grpc_Health_V1_HealthCheckResponse.ServingStatus? {
         guard service.isEmpty || services.contains(service) else { return nil }
         return node.status().isHealthy ? .serving : .notServing
@@ -32,7 +32,7 @@ struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
         return .with { $0.status = status }
     }
 
-    /// Ends when the node shuts down, after saying that it serves no more.
+    /// Streams status changes. When the node shuts down, reports NOT_SERVING and ends.
     func watch(
         request: Grpc_Health_V1_HealthCheckRequest, response: RPCWriter<Grpc_Health_V1_HealthCheckResponse>,
         context: ServerContext

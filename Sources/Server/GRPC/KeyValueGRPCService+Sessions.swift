@@ -6,7 +6,7 @@ import StrataProtocol
 import SwiftProtobuf
 
 extension KeyValueGRPCService {
-    /// The session of a write, unless it is another user's.
+    /// Returns the session of a write. Throws if it belongs to another user.
     func ownSession(_ message: Strata_V1_SessionSequence) throws -> WriteSequence {
         if let failure = Caller.ofCall.failure(usingSession: message.client) { throw failure.status }
         return WriteSequence(message)

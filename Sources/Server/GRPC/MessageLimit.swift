@@ -1,7 +1,7 @@
-// Says why a call ends whose message is larger than the listener takes: RESOURCE_EXHAUSTED and a sentence that names
-// the limit. The gRPC transport alone closes such a stream without a word, which a client takes for a broken connection
-// and tries again. It reads the five bytes in front of each message and must never hold any of the message itself.
-// It also ends a call whose client takes too long to send one message.
+// Ends a call whose message is too large with RESOURCE_EXHAUSTED and a sentence that names the limit. The gRPC
+// transport would close the stream silently, and the client would assume a broken connection and retry. The handler
+// reads only the five-byte prefix of each message and never buffers the message. It also ends a call whose client takes
+// too long to send one message.
 import NIOCore
 import NIOHPACK
 import NIOHTTP2
@@ -14,7 +14,7 @@ final class MessageLimit: ChannelDuplexHandler {
     typealias OutboundIn = HTTP2Frame.FramePayload
     typealias OutboundOut = HTTP2Frame.FramePayload
 
-    /// Of a message's framing: one byte says whether it is compressed, four how long it is.
+    /// A message's prefix: one byte for the compression flag, four for the length.
     private static let prefixBytes = 5
     /// RESOURCE_EXHAUSTED.
     private static let statusCode = "8"
@@ -39,7 +39,7 @@ final class MessageLimit: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // What still arrives of a call that was refused.
+        // Drop the remaining frames of a refused call.
         guard !isOver else { return }
         if case .data(let frame) = unwrapInboundIn(data), case .byteBuffer(let buffer) = frame.data,
             let length = tooLong(buffer)
@@ -117,7 +117,7 @@ final class MessageLimit: ChannelDuplexHandler {
         headers.add(name: StatusMetadata.errorCode, value: "\(Strata_V1_ErrorCode.errorMessageTooLarge.rawValue)")
         let trailers = HTTP2Frame.FramePayload.headers(.init(headers: headers, endStream: true))
         context.write(wrapOutboundOut(trailers), promise: nil)
-        // Asks the client to stop sending (RFC 9113 §8.1); the stream is closed by it.
+        // RST_STREAM asks the client to stop sending (RFC 9113 §8.1) and closes the stream.
         context.writeAndFlush(wrapOutboundOut(.rstStream(.noError)), promise: nil)
     }
 }

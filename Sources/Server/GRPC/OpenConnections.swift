@@ -1,5 +1,5 @@
-// The open connections of a listener, so that a node which stops can close them. The gRPC server must not be cancelled
-// instead: a connection or a call that comes in at that moment would end the whole process.
+// Tracks a listener's open connections, so that a stopping node can close them. Cancelling the gRPC server is no
+// alternative: a connection or call that arrives at that moment would crash the process.
 import NIOCore
 import Synchronization
 
@@ -10,7 +10,7 @@ final class OpenConnections: Sendable {
     }
     private let state = Mutex(State())
 
-    /// Notes a connection until it is closed.
+    /// Tracks a connection until it is closed.
     func add(_ channel: any Channel) {
         let id = ObjectIdentifier(channel)
         let isClosing = state.withLock { state in
@@ -21,7 +21,7 @@ final class OpenConnections: Sendable {
         channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.channels[id] = nil } }
     }
 
-    /// Closes all connections, and at once those that still come.
+    /// Closes all connections, and every later one on arrival.
     func closeAll() {
         let channels = state.withLock { state in
             state.isClosing = true

@@ -1,12 +1,12 @@
-// What one ProduceStream has in flight: it holds the reader back when that is too much, and gathers answers, which come
-// from engine threads in any order, for the writer to send together. It must never let an answer wait while the writer
-// idles, nor the reader run ahead without a bound.
+// Flow control for one ProduceStream. It suspends the reader when too much is in flight. It also collects answers,
+// which come from engine threads in any order, so that the writer sends them together. An answer never waits while the
+// writer is idle.
 import StrataProtocol
 import Synchronization
 
 /// The window of one stream: one reader, one writer, any number of completing threads.
 final class ProduceWindow: Sendable {
-    /// Batches in flight, and answers that are not sent yet.
+    /// The limit of batches in flight plus unsent answers.
     static let requestsMax = 1024
     static let bytesMax = 64 * 1024 * 1024
 
@@ -17,7 +17,7 @@ final class ProduceWindow: Sendable {
         /// Requests whose answer is not among `responses` yet.
         var unanswered = 0
         var isFinished = false
-        /// Finished by the server, while the client might have said more.
+        /// The server finished the stream before the client did.
         var isCut = false
         var isAborted = false
         var reader: CheckedContinuation<Void, Never>?
@@ -32,7 +32,7 @@ final class ProduceWindow: Sendable {
 
     private let state = Mutex(State())
 
-    /// Waits for room and takes it. False when the stream is over.
+    /// Waits for room in the window and reserves it. Returns false if the stream is over.
     func enter(bytes: Int) async -> Bool {
         while true {
             let isAdmitted: Bool? = state.withLock { state in
@@ -55,7 +55,7 @@ final class ProduceWindow: Sendable {
         }
     }
 
-    /// Takes the answer of a request that entered with so many bytes. Any thread.
+    /// Enqueues an answer and releases the `bytes` that its request reserved. Callable from any thread.
     func answer(_ response: Strata_V1_ProduceResponse, bytes: Int) {
         let writer = state.withLock { state in
             state.responses.append(response)

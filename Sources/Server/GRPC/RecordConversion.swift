@@ -1,5 +1,5 @@
-// Between the records of the gRPC API and the record batches of the log. Only Produce with `records` and Consume come
-// through here; the fast paths carry batches as they are.
+// Converts between the records of the gRPC API and the record batches of the log. Only Consume, and Produce with
+// `records`, need this; the fast paths pass batches unchanged.
 import Broker
 import Cluster
 import Foundation

@@ -30,7 +30,7 @@ struct ReflectionGRPCService: RegistrableRPCService {
     }
 }
 
-/// Compiled .proto files by name and by what they declare.
+/// An index of compiled .proto files by file name and by symbol.
 struct DescriptorIndex: Sendable {
     private struct File: Sendable {
         var bytes: Data
@@ -44,7 +44,7 @@ struct DescriptorIndex: Sendable {
     private(set) var services: [String] = []
 
     /// - Parameter fileSet: a serialized `google.protobuf.FileDescriptorSet`.
-    /// - Throws: when it is none.
+    /// - Throws: if it can't be parsed.
     init(fileSet: [UInt8] = ProtocolDescriptors.fileSet) throws {
         for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: fileSet).file {
             files[file.name] = File(bytes: try file.serializedData(), imports: file.dependency)

@@ -1,8 +1,8 @@
-// The end of a stream that may come while it waits for the engine: its client has gone, or the node is shutting down.
-// It must wake the one who waits at once, or a stop would take as long as the longest wait.
+// Signals that a stream has ended, because its client left or the node is shutting down. It wakes a task that waits for
+// the engine at once; otherwise a shutdown would take as long as the longest wait.
 import Synchronization
 
-/// Reached once, for good; wakes at most one waiter.
+/// A one-shot signal with at most one waiter.
 final class StreamEnd: Sendable {
     private struct State {
         var isReached = false
@@ -32,7 +32,7 @@ final class StreamEnd: Sendable {
         if isReached { wake() }
     }
 
-    /// Nobody waits any more.
+    /// Removes the waiter.
     func forget() {
         state.withLock { $0.wake = nil }
     }

@@ -1,6 +1,5 @@
-// Finds the offset at which reading from a point in time begins, by halving the partition: some twenty batches are
-// looked at, however long the log is. Times of batches are taken to ascend. Where producers' clocks are apart, reading
-// may begin as much too late or too early.
+// Finds the offset for a timestamp by binary search: about twenty fetches for a million batches. It assumes that batch
+// timestamps ascend. If producers' clocks differ, the result may be early or late by that difference.
 import Broker
 import Cluster
 import Records
@@ -12,7 +11,7 @@ struct TimestampSearch {
     /// Names the partition and the time.
     let request: Strata_V1_ConsumeRequest
 
-    /// The first record whose time is the asked one or later; the high watermark if there is none.
+    /// Returns the offset of the first record at or after the requested time; the high watermark if there is none.
     func offset(in offsets: PartitionOffsets, until end: StreamEnd) async throws -> UInt64 {
         // Everything below `low` is older; the batch at `high`, if it was seen, is not.
         var (low, high) = (offsets.logStartOffset, offsets.highWatermark)
@@ -43,7 +42,7 @@ struct TimestampSearch {
         return batch
     }
 
-    /// The first record of the batch that is late enough; the first one of a batch that can't be read.
+    /// Returns the batch's first offset at or after the requested time, or its base offset if it can't be read.
     private func firstOffset(in batch: RecordBatchView) -> UInt64 {
         let start = UInt64(clamping: batch.baseOffset)
         guard var reader = try? batch.reader() else { return start }

@@ -11,19 +11,19 @@ struct ClusterDocument: Codable, Sendable {
         var role: String
         /// Groups that it leads.
         var leads: Int
-        /// Groups in which it votes, and in which it learns, which follow the declaration one after the other.
+        /// The numbers of groups in which it is a voter and a learner. Groups adopt the desired role one by one.
         var votesIn: Int
         var learnsIn: Int
-        /// `up`; `silent` when the node that was asked hears nothing of it; `unresponsive` when it is heard and its
-        /// gRPC listener does not answer.
+        /// `up`; `silent` if the answering node receives nothing from it; `unresponsive` if its peer messages arrive
+        /// but its gRPC listener does not answer.
         var state: String
-        /// Of the program; nil when it did not answer.
+        /// The program's version; nil if the member did not answer.
         var version: String?
         /// Committed entries that it lacks, over all groups; nil when it did not answer.
         var behind: UInt64?
-        /// The highest feature level that it can read; nil when it was not heard.
+        /// The highest feature level that it supports; nil if unknown.
         var featureLevel: UInt32?
-        /// Its disk is nearly full, as far as the node that was asked knows; nil from versions that don't say it.
+        /// Whether its disk is nearly full, as far as the answering node knows. Older versions omit it.
         var lacksRoom: Bool?
     }
     struct GroupDocument: Codable, Sendable {
@@ -32,13 +32,13 @@ struct ClusterDocument: Codable, Sendable {
         var term: UInt64
         var voters: [String]
         var learners: [String]
-        /// Between two configurations.
+        /// Whether the group is in joint consensus.
         var isJoint: Bool
     }
 
     struct OutageDocument: Codable, Sendable {
         var group: String
-        /// What people call it: `events-3`.
+        /// The readable name, such as `events-3`.
         var name: String
         var reason: String
         /// The node tries again by itself.
@@ -46,9 +46,9 @@ struct ClusterDocument: Codable, Sendable {
     }
 
     var cluster: String
-    /// The controller's entry that declared the members.
+    /// The index of the controller's entry that set the desired membership.
     var version: UInt64
-    /// What all members can read; nil from versions that don't say it.
+    /// The feature level that all members support. Older versions omit it.
     var featureLevel: UInt32?
     var members: [MemberDocument]
     var groups: [GroupDocument]
@@ -95,14 +95,14 @@ struct ClusterDocument: Codable, Sendable {
 }
 
 extension ClusterDocument {
-    /// Who takes nothing more; nil when everybody has room.
+    /// Names the members whose disks are nearly full; nil if there are none.
     var roomSentence: String? {
         let names = members.filter { $0.lacksRoom == true }.map(\.name)
         return names.isEmpty
             ? nil : "the disk of \(names.joined(separator: ", ")) is nearly full: no records and keys are taken there"
     }
 
-    /// Why the feature level is lower than some members could have it; nil when it is not.
+    /// Explains why the cluster's feature level is below the highest that a member supports; nil if it isn't.
     var levelSentence: String? {
         let highest = members.compactMap(\.featureLevel).max() ?? 0
         guard let featureLevel, featureLevel < highest else { return nil }
@@ -113,7 +113,7 @@ extension ClusterDocument {
     }
 }
 
-/// The bodies of requests.
+/// The body of `POST /cluster/members`.
 struct MemberRequest: Codable, Sendable {
     var name: String
     /// voter when not given.

@@ -1,5 +1,5 @@
-// The JSON body of a request: read strictly, with every field asked for by name and type. A field that the route does
-// not know is refused, never skipped: `ttl` in a body that knows none would be a key that never expires.
+// Strict reading of a request's JSON body, by field name and type. An unknown field is refused, never skipped: an
+// ignored `ttl` would silently create a key that never expires.
 import Foundation
 import HTTPTypes
 import Hummingbird
@@ -7,7 +7,7 @@ import KeyValue
 import Logging
 import NIOCore
 
-/// What a request comes with besides itself: the way to its connection, and its caller.
+/// The context of a request: its channel and its caller.
 struct HTTPRequestContext: RequestContext {
     var coreContext: CoreRequestContextStorage
     let channel: any Channel
@@ -26,7 +26,7 @@ struct HTTPBody {
     static let bytesMax = KeyValueLimits.valueBytesMax / 2 * 3 + KeyValueLimits.keyBytesMax
 
     private let fields: [JSONValue.Field]
-    /// How a right body looks.
+    /// A valid body, shown in error messages.
     private let example: String
 
     /// Reads the body of a request.
@@ -60,7 +60,7 @@ struct HTTPBody {
         let tooLong = HTTPProblem(
             status: .contentTooLarge,
             sentence: "the body is longer than \(bytesMax) bytes; a value has at most \(KeyValueLimits.valueBytesMax)")
-        // A length that no number holds is too long as well; what is no number was refused with the head.
+        // A length that overflows `Int` is too long. A non-numeric length was already refused with the head.
         if let length = request.headers[.contentLength], Int(length) ?? .max > bytesMax { throw tooLong }
         if request.headers[.expect] != nil {
             context.channel.triggerUserOutboundEvent(HTTPBodyWanted(), promise: nil)
@@ -81,19 +81,19 @@ struct HTTPBody {
         .badRequest("the field '\(name)' must be \(expected), not \(value.kind); send \(example)")
     }
 
-    /// A text; nil when there is none.
+    /// Returns a string field as UTF-8; nil if it is absent.
     func text(_ name: String) throws(HTTPProblem) -> [UInt8]? {
         guard let value = value(name) else { return nil }
         guard case .string(let bytes) = value else { throw wrong(name, value, expected: "a string") }
         return bytes
     }
 
-    /// A text that is a word.
+    /// Returns a string field; nil if it is absent.
     func word(_ name: String) throws(HTTPProblem) -> String? {
         try text(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// A list of words; nil when there is none.
+    /// Returns an array of strings; nil if it is absent.
     func words(_ name: String) throws(HTTPProblem) -> [String]? {
         guard let value = value(name) else { return nil }
         guard case .array(let items) = value else { throw wrong(name, value, expected: "an array of strings") }
@@ -125,7 +125,7 @@ struct HTTPBody {
         return number
     }
 
-    /// Bytes as `name`, when they are UTF-8, or base64 as `name` with `Base64` appended.
+    /// Returns the bytes of the text field `name`, or of the base64 field `name` + `Base64`.
     func bytes(_ name: String) throws(HTTPProblem) -> [UInt8]? {
         let encoded = name + "Base64"
         switch (try text(name), try text(encoded)) {

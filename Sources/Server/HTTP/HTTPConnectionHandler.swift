@@ -1,9 +1,9 @@
-// What HTTP/1.1 asks of every connection, whatever the route: exactly one Host, `100 Continue` only when the body is
-// wanted, no body in an answer to HEAD, and an end that lets the client read its answer. A socket that is closed while
-// the client still sends is reset by the kernel, and the answer is lost on its way; one that is neither closed nor read
-// hangs the client. So an answer that ends a connection is followed by a half-close, and what the client still sends is
-// read and dropped, within bounds (RFC 9112 §9.6). Must never reorder answers: it writes its own only when none is due
-// before it.
+// Enforces the HTTP/1.1 rules that apply to every route: exactly one Host, `100 Continue` only when the body is needed,
+// no body in an answer to HEAD, and a graceful close.
+//
+// If a socket is closed while the client still sends, the kernel resets it and the answer is lost. If it is neither
+// closed nor read, the client hangs. So after the last answer the handler half-closes the connection and discards
+// further input, within limits (RFC 9112 §9.6). It never reorders answers: its own wait for all earlier ones.
 import NIOCore
 import NIOHTTP1
 
@@ -17,11 +17,11 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// One part of a head: the path with its query, or one field.
+    /// The size limit of the path with its query, and of each header field.
     static let headFieldBytesMax = 200 * 1024
     static let headBytesMax = 256 * 1024
     static let headFieldsMax = 200
-    /// What a client may go on sending after its connection's last answer, and for how long, before it is cut off.
+    /// How much, and for how long, a client may keep sending after the last answer before it is disconnected.
     static let drainedBytesMax = 64 * 1024 * 1024
     static let drainTimeMax = TimeAmount.seconds(30)
     static let drainSilenceMax = TimeAmount.seconds(2)
@@ -38,7 +38,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
 
     private enum Phase {
         case open
-        /// No further request is taken; this is said once the answers before it are out.
+        /// No further request is accepted. The refusal is sent after all earlier answers.
         case refusing(HTTPResponseStatus, String)
         /// The last answer is out.
         case draining
@@ -49,7 +49,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     private var exchanges: [Exchange] = []
     /// The newest request's body has not ended.
     private var isReading = false
-    /// When that body has to end; nil before its first part. Hummingbird ends a slow head, and silence.
+    /// The deadline of that body; nil before its first part. Hummingbird times out slow heads and idle connections.
     private var bodyDeadline: NIODeadline?
     private var drainedBytes = 0
     private var drainUntil = NIODeadline.distantFuture
@@ -118,7 +118,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// A head that can't be parsed is answered here; in a body it is the route that waits for the rest.
+    /// Answers a parse error in a head. An error in a body goes to the route, which is waiting for that body.
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard let error = error as? HTTPParserError else { return context.fireErrorCaught(error) }
         guard case .open = phase else { return }
@@ -141,7 +141,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
         case .head(let head) where (100..<200).contains(head.status.code):
             context.write(data, promise: promise)
         case .head(var head):
-            // A body that nobody reads any more: the connection can't serve another request.
+            // If the request's body is left unread, the connection can't serve another request.
             let isCutShort = exchanges.count == 1 && isReading
             let isLast = isCutShort || !exchange.keepsAlive || !head.isKeepAlive
             exchanges[0].isLast = isLast
@@ -214,7 +214,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
             let (_, context) = bound.value
             guard context.channel.isActive else { return }
             context.close(mode: .output, promise: nil)
-            // Whoever read until now may have stopped asking for more.
+            // The route may have stopped reading, so request more input here.
             context.read()
         }
         context.writeAndFlush(end, promise: written)

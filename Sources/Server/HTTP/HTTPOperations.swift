@@ -1,4 +1,4 @@
-// What HTTP clients ask for, as operations of `RequestMetrics`: each path belongs to one.
+// Maps each HTTP path to an operation of `RequestMetrics`.
 import Base
 import HTTPTypes
 import Hummingbird
@@ -6,9 +6,9 @@ import Hummingbird
 /// The operations of the HTTP front end.
 struct HTTPOperations: Sendable {
     let get, put, delete, increment, session: OperationMetrics
-    /// What people and their tools do to the cluster.
+    /// Administration of the cluster.
     let admin: OperationMetrics
-    /// Status, health and metrics, which machines ask for all the time.
+    /// Status, health and metrics, which monitoring systems poll.
     let status: OperationMetrics
     /// Paths and methods that the server does not have.
     let unknown: OperationMetrics
@@ -27,7 +27,7 @@ struct HTTPOperations: Sendable {
 }
 
 extension OperationMetrics {
-    /// Counts a request by its answer, whose body may still be on its way.
+    /// Runs `answer` and records its outcome. The latency excludes sending the response's body.
     func observe(_ request: Request, _ answer: () async throws -> Response) async throws -> Response {
         let begun = MonotonicClock.now()
         let span = startSpan(below: tracer?.caller(request.headers, HTTPTraceExtractor()))
@@ -48,7 +48,7 @@ extension OperationMetrics {
 }
 
 extension RequestOutcome {
-    /// - Parameter status: of HTTP. A key that does not exist (404) was answered as asked.
+    /// Classifies an HTTP status. A missing key (404) counts as success.
     init(_ status: Int) {
         self =
             switch status {

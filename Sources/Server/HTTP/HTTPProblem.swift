@@ -1,6 +1,6 @@
-// A request over HTTP that can't be answered as asked: the status code, and one clear sentence for the body
-// `{"success":false,"error":"…"}`. The code alone must let a program act rightly: 503 was certainly not applied and may
-// be retried, 504 may have been applied, 410 is a session that is over.
+// A failed HTTP request: the status code, and one sentence for the body `{"success":false,"error":"…"}`. A program can
+// act on the code alone: 503 means not applied and safe to retry, 504 means possibly applied, and 410 means that the
+// session has ended.
 import Base
 import Cluster
 import HTTPTypes
@@ -45,16 +45,16 @@ struct HTTPProblem: HTTPResponseError {
         body.write("success", false)
         body.write("error", sentence)
         var headers = headers
-        // What is not the client's fault is in the log, under the number that the answer names.
+        // Log server errors under the request ID that the answer carries.
         if status.code >= 500 { headers[Self.requestID] = log(request, context) }
         return .json(status, body.finished(), headers)
     }
 
-    /// Names a request: as its client did, or else by a number of the node's own.
+    /// The header with the request's ID: the client's, or else one that the node generates.
     private static let requestID = HTTPField.Name("X-Request-Id")!
     private static let refusals = Mutex(LineWindow())
 
-    /// Writes a few such lines in a while. Returns the request's name.
+    /// Logs the failure, with a rate limit, and returns the request's ID.
     private func log(_ request: Request, _ context: some RequestContext) -> String {
         let id = request.headers[Self.requestID].map { String($0.prefix(128)) } ?? context.id
         if let leftOut = Self.refusals.withLock({ $0.admit(now: MonotonicClock.now()) }) {

@@ -1,6 +1,5 @@
-// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. A request
-// with a method that its path does not take is told which it takes, by 405 and `Allow`. A stranger must never learn
-// which paths exist.
+// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. An
+// unsupported method gets 405 with `Allow`. An unauthenticated caller must never learn which paths exist.
 import AccessControl
 import Base
 import Cluster
@@ -26,12 +25,12 @@ struct HTTPRouteTable {
     /// Methods of one path, who may use them, and their handler.
     typealias Route = (methods: [HTTPRequest.Method], access: HTTPAccess, answer: HTTPRoutes.Answer)
 
-    /// Methods that HTTP defines (RFC 9110, RFC 5789): a path that does not take one of them says so.
+    /// The standard methods (RFC 9110, RFC 5789). A path answers 405 to those that it doesn't support.
     static let methods: [HTTPRequest.Method] = [
         .get, .head, .post, .put, .delete, .patch, .options, .trace, .connect,
     ]
 
-    /// What routes are counted as.
+    /// The metrics under which routes are counted.
     let operations: HTTPOperations
     private let authenticator: Authenticator
     private let router = Router(context: HTTPRequestContext.self)
@@ -75,13 +74,13 @@ struct HTTPRouteTable {
     }
 
     func responder() -> RouterResponder<HTTPRequestContext> {
-        // The router puts what is added after the routes in front of its answer to unknown requests only.
+        // Middleware added after the routes runs only for requests that match no route.
         router.add(middleware: UnknownRequest(operation: operations.unknown, authenticator: authenticator))
         return router.buildResponder()
     }
 }
 
-/// Answers what the router has no route for.
+/// Answers requests that match no route.
 private struct UnknownRequest: RouterMiddleware {
     typealias Context = HTTPRequestContext
 

@@ -5,7 +5,7 @@
 //   DELETE  /cluster/members/NAME                      removes a member
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
-// Any node answers. A change is answered when it is declared; the groups follow in the background.
+// Any node answers. A change returns once the desired membership is stored; the groups reconcile in the background.
 import Cluster
 import Foundation
 import HTTPTypes
@@ -14,7 +14,7 @@ import NIOCore
 import Raft
 
 extension Member {
-    /// Its address leads to it from elsewhere.
+    /// Whether other nodes can connect to the member's address.
     fileprivate var isDialable: Bool { (try? ListenAddress(parsing: address))?.isDialable == true }
 }
 
@@ -23,18 +23,18 @@ protocol ClusterApplicants: Sendable {
     var applicants: [Member] { get }
 }
 
-/// Knows how the members are.
+/// Queries the status of members.
 protocol ClusterReports: Sendable {
-    /// What those of the members that answer say of themselves.
+    /// Returns the reports of the members that answer.
     func reports(from members: [Member]) async -> [NodeID: MemberReport]
 }
 
 extension HTTPRoutes {
-    /// Whom the cluster consists of.
+    /// Answers `GET /cluster`.
     func overview() async throws -> Response {
         let cluster = try administration()
         let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
-        // One that is not heard would only keep the others waiting.
+        // Skip silent members: asking them would only delay the answer.
         let heard = overview.membership.members.map(\.member).filter { overview.heard.contains($0.id) }
         let reports = await cluster.reports(from: heard)
         return try document(ClusterDocument(overview, reports: reports, applicants: cluster.applicants))
@@ -109,7 +109,7 @@ extension HTTPRoutes {
         return try await change(.add(applicant, role), cluster)
     }
 
-    /// A node that has just been started asks within a moment.
+    /// Waits up to two seconds for a node to ask to join, because it may have just started.
     private func applicant(named name: String, in cluster: any ClusterApplicants) async throws -> Member? {
         let deadline = ContinuousClock.now + .seconds(2)
         while true {

@@ -1,7 +1,7 @@
 // `GET /hash?group=kv[&index=N][&from=M]`: a hash of a group's replicated state, for comparing nodes. `group` is `kv`,
-// `controller` or a topic partition's number as metrics name it (`partition-16`, or `16`). With `index` the answer
-// waits until that entry is applied here and is of that very moment, unless the node was past it: `applied` says which
-// entry it was.
+// `controller` or a partition's group as metrics name it (`partition-16`, or `16`). With `index`, the node waits until
+// that entry is applied and hashes exactly that state, unless it is already further. `applied` in the answer is the
+// index that was hashed.
 import Cluster
 import Hummingbird
 import StrataNode
@@ -29,7 +29,7 @@ extension HTTPRoutes {
         return .json(.ok, body.finished())
     }
 
-    /// Makes the hash, and gives it up when its client goes away or its time is over.
+    /// Computes the hash. Cancels the computation if the client disconnects or the request times out.
     private func hash(
         _ request: Request, _ group: GroupID, _ index: UInt64?, _ from: UInt64?
     ) async throws -> GroupStateHash {

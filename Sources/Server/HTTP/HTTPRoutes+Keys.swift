@@ -1,8 +1,7 @@
-// Keys and values over HTTP. Where a key is asked for it stands in the query (`key`, percent escapes for other bytes,
-// or `keyBase64`) or, when the query has none, in a JSON body (`{"key":…}` or `{"keyBase64":…}`), which is the place
-// for long ones: a query has a limit (HTTPConnectionHandler.headFieldBytesMax), a body takes every legal key. Values
-// likewise: `value` or `valueBase64`. `/get` takes `consistency=lease` or `stale` too, the latter with
-// `maxStaleness=<ms>`.
+// Keys and values over HTTP. A key is given in the query (percent-escaped `key`, or `keyBase64`) or else in a JSON body
+// (`{"key":…}` or `{"keyBase64":…}`). Long keys belong in the body, which accepts every legal key; a query is limited
+// by `HTTPConnectionHandler.headFieldBytesMax`. A body gives a value as `value` or `valueBase64`. `/get` also accepts
+// `consistency=lease`, or `consistency=stale` with an optional `maxStaleness=<ms>`.
 import AccessControl
 import Cluster
 import HTTPTypes
@@ -19,7 +18,7 @@ extension HTTPRoutes {
         case (_?, _?): throw .badRequest("give 'key' or 'keyBase64', not both")
         case (let key?, nil): return key
         case (nil, let text?):
-            // In a query a plus sign is a blank; whoever forgot to escape it meant the sign.
+            // An unescaped `+` in a query decodes to a space. Base64 has no spaces, so restore the `+`.
             guard let key = Base64.decoded(text.map { $0 == UInt8(ascii: " ") ? UInt8(ascii: "+") : $0 }) else {
                 throw .badRequest("'keyBase64' is not base64")
             }

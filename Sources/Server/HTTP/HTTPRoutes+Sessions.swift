@@ -4,14 +4,14 @@
 //   DELETE     /session    ?client=N              {"success":true}
 //   PUT, POST  /increment  ?key=K[&by=N]          {"success":true,"value":N}
 //
-// A write belongs to a session when it names `client` and `sequence` (and `acknowledged`): in the query, or in the body
-// of `/set` and `/delete`. Sent again with the same two it is applied once and answered as the first time.
-// Docs/Sessions.md.
+// A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`), in the query or in
+// the body of `/set`, `/delete` or `/increment`. A retry with the same `client` and `sequence` is not applied again and
+// gets the first answer. See Docs/Sessions.md.
 import Cluster
 import Hummingbird
 import KeyValue
 
-/// The session's numbers as a body or a query has them.
+/// The session fields of a body or a query.
 struct SessionFields {
     var client: UInt64?
     var sequence: UInt64?

@@ -1,5 +1,5 @@
-// Which path and method lead to which answer, and who may ask. A route that names a key must check that key in its
-// handler: the table knows only the kind of resource.
+// Maps paths and methods to handlers and permissions. A route that names a key must check that key in its handler: the
+// table knows only the kind of resource.
 import AccessControl
 import HTTPTypes
 import Hummingbird
@@ -31,7 +31,7 @@ extension HTTPRoutes {
         }
         table.add("/healthz", operations.status, [([.get, .head], .anybody, { _, _ in liveness() })])
         table.add("/metrics", operations.status, [([.get, .head], monitor, { _, _ in exposition() })])
-        // A hash reads all data of a group, and confirms a guess of its content.
+        // Administrators only: a hash reads all data of a group, and can confirm a guess of its content.
         table.add(
             "/hash", operations.admin,
             [([.get, .head], .administrator, { request, _ in try await stateHash(request) })])

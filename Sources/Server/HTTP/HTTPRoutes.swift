@@ -11,9 +11,8 @@
 //   GET       /hash     ?group=kv[&index=N]    {"group","applied","hash",...}; see HTTPRoutes+Hash
 //   /cluster and below: HTTPRoutes+Cluster.swift
 //
-// HEAD works where GET does and changes nothing, so not for `/put`. What keys and values look like:
-// HTTPRoutes+Keys.swift. It must never answer success before the store has, and never skip a field or parameter that it
-// does not know.
+// HEAD is allowed wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of keys and
+// values. A route must never report success before the store does, and never ignore an unknown field or parameter.
 import Cluster
 import Foundation
 import HTTPTypes
@@ -22,7 +21,7 @@ import KeyValue
 import NIOCore
 import StrataNode
 
-/// Answers the requests; stateless but for what it was given. Which path and method lead where: HTTPRoutes+Table.swift.
+/// The request handlers. They keep no state of their own. HTTPRoutes+Table.swift maps paths and methods to them.
 struct HTTPRoutes: Sendable {
     static let bodyBytesMax = HTTPBody.bytesMax
 
@@ -101,7 +100,7 @@ extension HTTPRoutes {
         return element
     }
 
-    /// Says only that the process runs and answers: a node that waits for its peers must not be restarted for it.
+    /// Reports only that the process answers, so that a node that waits for its peers is not restarted.
     func liveness() -> Response {
         var body = JSONText()
         body.write("status", "ok")
@@ -129,8 +128,7 @@ extension HTTPRoutes {
 // MARK: - Reading requests
 
 extension HTTPRoutes {
-    /// The parameters of a query. One that the route does not know, or that stands twice, is refused.
-    /// - Parameter known: those of the route.
+    /// Parses the query. Refuses a parameter that is repeated or not in `known`.
     func query(_ request: Request, known: [String]) throws(HTTPProblem) -> QueryParameters {
         guard let parameters = QueryParameters(request.uri.query) else {
             throw .badRequest("the query has a broken percent escape; write % as %25")
@@ -147,7 +145,7 @@ extension HTTPRoutes {
         return parameters
     }
 
-    /// A parameter that is a word; nil when it isn't there.
+    /// Returns a parameter as a string; nil if it is absent.
     func word(_ name: String, in parameters: QueryParameters) -> String? {
         parameters.first(name).map { String(decoding: $0, as: UTF8.self) }
     }

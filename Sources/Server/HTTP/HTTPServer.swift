@@ -12,9 +12,9 @@ import StrataNode
 
 /// An HTTP listener over a store.
 struct HTTPServer: Service {
-    /// Open connections; more wait in the kernel's queue.
+    /// The limit of open connections; more wait in the kernel's queue.
     static let connectionsMax = 10_000
-    /// A connection that says nothing for so long is closed.
+    /// The idle time after which a connection is closed.
     static let idleSecondsMax: Int64 = 120
 
     private let address: ListenAddress
@@ -26,7 +26,7 @@ struct HTTPServer: Service {
     ///   - requests: counts what clients do.
     ///   - addresses: where clients reach this node, for `/status`.
     ///   - metrics: makes the text of `/metrics`; called on Swift's thread pool.
-    ///   - onListening: told the bound port, once; of use when port 0 was asked for.
+    ///   - onListening: called once with the bound port; useful with port 0.
     init(
         address: ListenAddress, store: any KeyValueService, node: any NodeStatusService,
         hashes: any StateHashService, cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,

@@ -1,13 +1,13 @@
-// The parameters of a URL's query, as bytes: a key may hold any byte, and `%FF` is one. Percent escapes are decoded,
-// and `+` is a blank, as every form and every Go server has it (the WHATWG URL standard's urlencoded parser). A broken
-// escape is an error, never a guess.
+// The parameters of a URL's query, as bytes, because a key may hold any byte (`%FF`). Percent escapes are decoded and
+// `+` is a space, as in HTML forms and Go servers (the WHATWG URL standard's urlencoded parser). A broken escape is an
+// error.
 
 /// The decoded query of one request.
 struct QueryParameters {
     /// In the order of the query; few, so that a scan is faster than a dictionary.
     private var pairs: [(name: [UInt8], value: [UInt8])] = []
 
-    /// Reads what stands behind the `?`; nil when an escape is broken.
+    /// Parses the text after the `?`. Fails if an escape is broken.
     /// - Complexity: O(n) in the bytes of the query.
     init?(_ query: String?) {
         guard let query else { return }

@@ -1,5 +1,4 @@
-// A JSON file that carries a checksum over its own other fields, so that one which was cut or altered is never
-// believed.
+// A JSON file with a checksum over its other fields, which detects truncation and changes.
 import Cluster
 import Foundation
 
@@ -16,7 +15,7 @@ extension ChecksummedDocument {
         return Array(try encoder.encode(self))
     }
 
-    /// What ``checksum`` has to be.
+    /// Computes the correct value of `checksum`.
     func expectedChecksum() throws -> String {
         var other = self
         other.checksum = nil

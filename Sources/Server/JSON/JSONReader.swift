@@ -1,6 +1,6 @@
-// Reads JSON strictly: RFC 8259 and nothing else, no name twice in one object, no broken UTF-8, no lone surrogate.
-// Bytes come from a socket or a file of anybody's: whatever they are, it ends with a value or with one sentence that
-// names the place, never with a trap, and needs memory and stack in proportion to the input.
+// A strict JSON parser: only RFC 8259, no duplicate names in an object, no invalid UTF-8, no lone surrogates. The input
+// is untrusted. The parser returns a value or an error with a position, never traps, and uses memory and stack at most
+// in proportion to the input.
 
 /// Why bytes are not a JSON document.
 struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
@@ -15,14 +15,14 @@ struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// A reader over one document.
 struct JSONReader {
-    /// Objects and lists within each other.
+    /// The deepest nesting of objects and arrays.
     static let depthMax = 32
 
     private let bytes: UnsafeRawBufferPointer
     private var position = 0
     private var depth = 0
 
-    /// Reads a whole document; what follows it may be blank only.
+    /// Parses a whole document. Only whitespace may follow it.
     /// - Complexity: O(n) in the bytes, O(m²) in the names of one object, which are few.
     static func read(_ bytes: UnsafeRawBufferPointer) throws(JSONFailure) -> JSONValue {
         var reader = JSONReader(bytes: bytes)
@@ -122,7 +122,7 @@ struct JSONReader {
         }
     }
 
-    /// Names of one object; more than any document of ours has.
+    /// The most fields in one object; more than any of Strata's documents has.
     static let fieldsMax = 256
 
     private mutating func list() throws(JSONFailure) -> [JSONValue] {
@@ -162,7 +162,7 @@ struct JSONReader {
 
     private func isDigit(_ byte: UInt8) -> Bool { byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9") }
 
-    /// Runs without escapes are copied whole.
+    /// Parses a string. The bytes between escapes are copied in bulk.
     private mutating func string() throws(JSONFailure) -> [UInt8] {
         let start = position
         position += 1

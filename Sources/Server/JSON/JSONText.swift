@@ -1,6 +1,5 @@
-// Writes the small JSON objects that the HTTP front end answers with, straight into a buffer. Bytes that are not UTF-8
-// can't stand in a JSON string: such a field is written under its name with `Base64` appended, as base64, so that
-// nothing is ever replaced or dropped.
+// Writes the small JSON objects of HTTP answers straight into a buffer. A JSON string can't hold bytes that are not
+// UTF-8. Such a field is base64-encoded and its name gets the suffix `Base64`, so that no byte is replaced or dropped.
 import Foundation
 import NIOCore
 
@@ -9,7 +8,7 @@ struct JSONText {
     private(set) var buffer: ByteBuffer
     private var isFirst = true
 
-    /// - Parameter capacity: bytes to expect, to spare the buffer its growing.
+    /// - Parameter capacity: the bytes to reserve.
     init(capacity: Int = 256) {
         buffer = ByteBuffer()
         buffer.reserveCapacity(capacity)
@@ -75,8 +74,8 @@ struct JSONText {
         buffer.writeStaticString("\":")
     }
 
-    /// Writes a string with what RFC 8259 §7 wants escaped: quotes, backslashes and control characters. Runs between
-    /// them are copied whole.
+    /// Writes a string, escaping quotes, backslashes and control characters (RFC 8259 §7). The bytes between them are
+    /// copied in bulk.
     private mutating func writeQuoted(_ bytes: UnsafeRawBufferPointer) {
         buffer.writeStaticString("\"")
         var start = 0

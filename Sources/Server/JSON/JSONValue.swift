@@ -1,6 +1,6 @@
-// A JSON document as it was written: names in their order, numbers as their digits, strings as UTF-8 bytes. Decoders
-// that fit a document to a type skip what the type does not know; request bodies and the configuration file need to see
-// it, since a field that nobody reads is a mistake that nobody hears of. See JSONReader for how it is read.
+// A JSON document as it was written: names in order, numbers as digits, strings as UTF-8 bytes. A typed decoder skips
+// unknown fields, but request bodies and the configuration file must report them as mistakes. `JSONReader` is the
+// parser.
 
 /// One value of a JSON document (RFC 8259).
 enum JSONValue: Hashable, Sendable {
@@ -18,7 +18,7 @@ enum JSONValue: Hashable, Sendable {
         var value: JSONValue
     }
 
-    /// What it is, for a person who expected something else: "the number 5", "a list".
+    /// Describes the value for an error message: "the number 5", "a list".
     var kind: String {
         switch self {
         case .null: "null"

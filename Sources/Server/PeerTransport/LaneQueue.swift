@@ -1,5 +1,5 @@
-// Messages for one peer on one lane, between the host's thread, which must not wait, and a stream, which may. Bounded
-// in bytes: what does not fit is dropped, as a network would, and Raft repeats it.
+// Queues one lane's messages for one peer, from the host's thread, which must not wait, to a stream, which may. The
+// queue is bounded in bytes. It drops batches that don't fit, as a network would, and Raft resends them.
 import Cluster
 import Synchronization
 
@@ -26,6 +26,6 @@ final class LaneQueue: Sendable {
         state.withLock { $0.take(batchBytesMax: batchBytesMax) }
     }
 
-    /// Ticks whenever something was queued. One consumer at a time.
+    /// Yields when the queue becomes non-empty. One consumer at a time.
     var arrivals: AsyncStream<Void> { signal }
 }

@@ -1,21 +1,21 @@
-// What comes in from each peer: when something came, and on which connection. The newest connection of a peer on a lane
-// replaces the one before it as soon as something comes on it: that one leads to an end which is gone without a word,
-// and its own end is no news. One that never carries anything replaces nothing.
+// Tracks each peer's incoming connections and its last contact. A newer connection on a lane replaces the older one
+// when its first message arrives. The older one has lost its remote end, so its closing is not reported. A connection
+// that never carries a message replaces nothing.
 import Base
 import Cluster
 import Raft
 import Synchronization
 
 final class PeerArrivals: Sendable {
-    /// Counts what came from one peer.
+    /// Counts the batches received from one peer.
     final class Counter: Sendable {
         private let number = Atomic<UInt64>(0)
         var value: UInt64 { number.load(ordering: .relaxed) }
         fileprivate func count() { number.add(1, ordering: .relaxed) }
     }
 
-    /// A process is alive if something came from it in the last so many nanoseconds; the sockets of one that was killed
-    /// close at once. Less than a start takes, so that a member that was started anew is not its own double.
+    /// A peer process counts as alive for this long after its last message; a killed one's sockets close at once. A
+    /// restart takes longer, so a restarted member isn't mistaken for a copy of itself.
     static let aliveNanoseconds: UInt64 = 500_000_000
 
     private struct Key: Hashable {
@@ -38,7 +38,7 @@ final class PeerArrivals: Sendable {
         }
     }
 
-    /// Whether messages of the member come from another start of its data folder than `run`.
+    /// Whether the member recently sent messages from a start of its data folder other than `run`.
     func isHeard(_ peer: NodeID, otherThan run: NodeRun?, now: UInt64 = MonotonicClock.now()) -> Bool {
         guard let run else { return false }
         return state.withLock { state in
@@ -49,8 +49,8 @@ final class PeerArrivals: Sendable {
         }
     }
 
-    /// A connection of a peer that was let in.
-    /// - Parameter close: ends it; called at most once, from any thread, when a newer one took its place.
+    /// Registers the connection of an admitted peer. `close` is called at most once, on any thread, when a newer
+    /// connection replaces this one.
     func begin(
         from peer: NodeID, run: NodeRun? = nil, lane: PeerLane, close: @escaping @Sendable () -> Void
     ) -> IncomingConnection {
@@ -107,7 +107,7 @@ final class IncomingConnection: Sendable {
         self.close = close
     }
 
-    /// Something came. From one thread at a time.
+    /// Records that a batch arrived. Call it from one thread at a time.
     func note() {
         counter.count()
         heardAt.store(MonotonicClock.now(), ordering: .relaxed)
@@ -116,7 +116,7 @@ final class IncomingConnection: Sendable {
         arrivals.promote(self)
     }
 
-    /// It has ended.
-    /// - Returns: whether that says something of the peer: it was the newest one, and had carried something.
+    /// Records that the connection has ended.
+    /// - Returns: whether to report a disconnect: the connection was the current one and had carried a message.
     func end() -> Bool { arrivals.end(self) }
 }

@@ -1,6 +1,6 @@
-// Who this node is to its peers, and whom it lets in: the forming cluster at first, then the formed one, whose members
-// come and go and move. Shared by both sides of the handshake, on every transport. Must never name the members to a
-// caller that has not shown that it is one, or that it forms a cluster with this node.
+// Holds this node's identity and decides which peers it admits, while the cluster forms and as its members change. Both
+// sides of the handshake use it, on every transport. It must reveal the members only to a member, or to a node that is
+// forming a cluster with this one.
 import Base
 import Cluster
 import Raft
@@ -10,14 +10,14 @@ import Synchronization
 struct PeerRefusalReason: Hashable, Sendable {
     /// For this node's own log.
     var why: String
-    /// For the other side: without names and ids, unless it belonged here once.
+    /// For the other side. It has no names or IDs, unless the peer was once a member.
     var told: String
 }
 
-/// How much a node says of itself in a handshake.
+/// How much a node reveals in a handshake.
 enum PeerDisclosure: Hashable, Sendable {
     case nothing
-    /// Its own name, incarnation, cluster and address: what a member must show to be let in.
+    /// Its own name, incarnation, cluster and address, which a member needs to be admitted.
     case itself
     /// The members too.
     case everything
@@ -31,25 +31,25 @@ final class PeerDirectory: Sendable {
     private struct State {
         var phase: Phase
         var waiting: [AsyncStream<FormedCluster>.Continuation] = []
-        /// Told whenever the members have changed.
+        /// The subscribers of `changes()`.
         var watching: [AsyncStream<Void>.Continuation] = []
-        /// Nodes that asked to be added and when they did last, newest last.
+        /// Nodes that asked to join, with the time of their last request, newest last.
         var applicants: [(member: Member, heard: UInt64)] = []
-        /// Members that said in a handshake that they are reached elsewhere than the record has it, until it has.
+        /// New addresses that members announced in a handshake. Each is kept until the membership has it.
         var moved: [NodeID: String] = [:]
         /// The members' newest starts.
         var runs: KnownRuns
-        /// Since when a start was refused because another one of the same folder is heard, by its nonce.
+        /// By nonce: when a start was first refused because another start of the same folder was alive.
         var doubles: [UInt64: UInt64] = [:]
     }
 
-    /// A start that is refused for so long because another one is heard is a copy. A member that was started anew waits
-    /// for its own last sign of life at most, see ``PeerArrivals/aliveNanoseconds``.
+    /// A start that conflicts with a live one for this long is a copy. A restarted member conflicts with its own
+    /// previous start for at most `PeerArrivals.aliveNanoseconds`.
     private static let doubleNanoseconds: UInt64 = 2 * PeerArrivals.aliveNanoseconds
 
-    /// More nodes than this don't wait to be added; the oldest is forgotten.
+    /// The most nodes that can wait to join. Beyond it, the oldest is forgotten.
     static let applicantsMax = 64
-    /// A node that waits asks several times a second. One that has not for so long has gone away.
+    /// A joining node asks several times a second. It is forgotten after this long without a request.
     static let applicantNanoseconds: UInt64 = 5_000_000_000
 
     let member: Member
@@ -58,15 +58,15 @@ final class PeerDirectory: Sendable {
     let isJoining: Bool
     /// This start of the data folder; nil when it is not counted.
     let run: NodeRun?
-    /// Which all members share.
+    /// The timing, which must be the same on all members.
     let timing: PeerTiming
-    /// What this node says that it can read; see ``FeatureLevel``.
+    /// The highest feature level that this node advertises; see `FeatureLevel`.
     let featureLevel: UInt32
-    /// What comes in from peers.
+    /// Tracks incoming connections and their last contact.
     let arrivals = PeerArrivals()
-    /// The connections that the removal of a member ends.
+    /// The connections to close when a member is removed.
     let connections = OpenPeerConnections()
-    /// With these the node proves its name; nil without TLS.
+    /// The certificates that prove this node's name; nil without TLS.
     let certificates: NodeCertificates?
     private let state: Mutex<State>
     private let boundAddress = Mutex(ListenAddress(host: "", port: 0))
@@ -95,7 +95,7 @@ final class PeerDirectory: Sendable {
         set { boundAddress.withLock { $0 = newValue } }
     }
 
-    /// What this node says of itself to whoever may hear that much; nil when that is nothing.
+    /// Returns this node's view, reduced to `disclosure`; nil for `.nothing`.
     func view(_ disclosure: PeerDisclosure) -> PeerView? {
         if disclosure == .nothing { return nil }
         var view = view
@@ -103,7 +103,7 @@ final class PeerDirectory: Sendable {
         return view
     }
 
-    /// What a caller may hear that was let in, or not: see ``hear(_:mayApply:)``.
+    /// Decides how much to reveal to a caller, after `hear(_:mayApply:)` has admitted or refused it.
     func disclosure(to caller: PeerView, isRefused: Bool) -> PeerDisclosure {
         if isRefused { return .nothing }
         switch state.withLock({ $0.phase }) {
@@ -128,7 +128,7 @@ final class PeerDirectory: Sendable {
     /// The members' newest starts, for the data folder.
     var knownRuns: KnownRuns { state.withLock { $0.runs } }
 
-    /// What this node says of itself.
+    /// This node's full view, as sent in a handshake.
     var view: PeerView {
         var view = viewOfPhase
         view.run = run
@@ -157,7 +157,7 @@ final class PeerDirectory: Sendable {
         }
     }
 
-    /// Takes newer members of the formed cluster; returns it when that changed something.
+    /// Adopts a newer membership. Returns the cluster if it changed.
     func take(_ membership: ClusterMembership) -> FormedCluster? {
         let (cluster, watching) = state.withLock { state -> (FormedCluster?, [AsyncStream<Void>.Continuation]) in
             guard case .formed(var cluster) = state.phase, cluster.take(membership) else { return (nil, []) }
@@ -172,7 +172,7 @@ final class PeerDirectory: Sendable {
         return cluster
     }
 
-    /// Ticks now and whenever the members have changed.
+    /// Yields at once, and whenever the members, their addresses or their known starts change.
     func changes() -> AsyncStream<Void> {
         let (stream, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         continuation.yield()
@@ -189,8 +189,9 @@ final class PeerDirectory: Sendable {
         }
     }
 
-    /// Takes in what a peer says. Returns why the two don't belong together, nil when they do.
-    /// - Parameter mayApply: a node that wants to be added is heard, though it is no member. For handshakes only.
+    /// Processes a peer's view. Returns the reason to refuse the peer, or nil to admit it.
+    ///
+    /// With `mayApply`, a non-member that wants to join is recorded as an applicant. Set it for handshakes only.
     func hear(_ view: PeerView, mayApply: Bool = false) -> PeerRefusalReason? {
         let hasLivingDouble = arrivals.isHeard(view.member.id, otherThan: view.run)
         let (refusal, watching, formed, waiting) = state.withLock { state in
@@ -220,8 +221,8 @@ final class PeerDirectory: Sendable {
 
     private typealias Continuations = [AsyncStream<FormedCluster>.Continuation]
 
-    /// What a formed cluster makes of a peer's words: a refusal, an applicant, or a member that may have moved or
-    /// started anew.
+    /// Processes a peer's view in a formed cluster. The peer is refused, becomes an applicant, or is a member that may
+    /// have moved or restarted.
     private static func hear(
         _ view: PeerView, mayApply: Bool, hasLivingDouble: Bool, _ cluster: FormedCluster, _ state: inout State
     ) -> (refusal: PeerRefusalReason?, isNews: Bool) {
@@ -255,7 +256,7 @@ final class PeerDirectory: Sendable {
         return (nil, isNewRun || state.moved[known.id] != before)
     }
 
-    /// - Returns: whether the start is known to be a copy's from now on.
+    /// Records a conflicting start. Returns true once the conflict has lasted long enough to prove a copy.
     private static func noteDouble(_ run: NodeRun, _ state: inout State) -> Bool {
         let now = MonotonicClock.now()
         guard let since = state.doubles[run.nonce] else {

@@ -1,5 +1,5 @@
-// How a node finds out who is at an address, over gRPC, before anything else is said there: until both belong to one
-// formed cluster, or one of them refuses.
+// The gRPC handshake, which identifies the node at an address before any other message is sent. It repeats until both
+// nodes belong to one formed cluster, or one of them refuses.
 import Cluster
 import GRPCCore
 import GRPCNIOTransportHTTP2
@@ -21,15 +21,15 @@ struct GreetedPeer: Sendable {
 
 /// Shakes hands with peers.
 struct PeerHandshake: Sendable {
-    /// Between two questions of a node that waits to be added.
+    /// The pause between handshakes of a node that waits to be added.
     static let joiningPause = Duration.milliseconds(200)
-    /// For one question and its answer.
+    /// The time-out of one handshake call.
     static let answerTimeout = Duration.seconds(2)
 
     let directory: PeerDirectory
     let liveness: SocketLiveness
 
-    /// - Parameter connection: told of each TCP connection that the client makes.
+    /// Creates the transport of a gRPC client. `connection` records each TCP connection that the client makes.
     func clientTransport(
         to address: ListenAddress, dial: PeerDial, connection: ClientConnection? = nil
     ) throws -> HTTP2ClientTransport.Posix {
@@ -50,7 +50,7 @@ struct PeerHandshake: Sendable {
             })
     }
 
-    /// Fails unless somebody takes connections at the address: cheaper than to find that out with a gRPC client.
+    /// Throws unless the address accepts a TCP connection. This is cheaper than creating a gRPC client.
     func probe(_ address: ListenAddress, on group: any EventLoopGroup) async throws {
         let channel = try await ClientBootstrap(group: group)
             .connectTimeout(liveness.connectTimeout)
@@ -58,8 +58,8 @@ struct PeerHandshake: Sendable {
         channel.close(promise: nil)
     }
 
-    /// Shakes hands on a client of its own and returns as soon as that is done. The client ends by itself, and nobody
-    /// waits for it: its shutdown may never end when its server dies in that moment.
+    /// Runs the handshake on a temporary client. Doesn't wait for the client's shutdown, which can hang forever if the
+    /// server dies at that moment.
     func shakeHands(at address: ListenAddress, dial: PeerDial) async throws -> GreetedPeer {
         let answer = HandshakeAnswer()
         let task = Task.detached {
@@ -79,14 +79,14 @@ struct PeerHandshake: Sendable {
         }
     }
 
-    /// Asks who is there until both belong to one formed cluster.
+    /// Repeats the handshake until both nodes belong to one formed cluster.
     func shakeHands(
         with peer: Strata_V1_Peer.Client<HTTP2ClientTransport.Posix>, dial: PeerDial
     ) async throws -> GreetedPeer {
         var options = CallOptions.defaults
         options.waitForReady = false
         options.timeout = Self.answerTimeout
-        // Who the others are is said only to one that has shown who it is.
+        // Reveal the other members only after the peer has identified itself.
         var disclosure = PeerDisclosure.itself
         while true {
             let answer = try await peer.handshake(
@@ -123,7 +123,7 @@ struct PeerHandshake: Sendable {
 /// A peer does not want this node, or the other way round.
 struct PeerRefusal: Error, CustomStringConvertible {
     var reason: String
-    /// A formed cluster has spoken to a node that has none: waiting can't help.
+    /// Retrying can't help: this node was removed, or it has no cluster and a formed one refused it.
     var isFinal: Bool
     var isAboutCertificate = false
     var description: String { reason }
@@ -145,7 +145,7 @@ private final class HandshakeAnswer: Sendable {
     }
     private let state = Mutex(State.open)
 
-    /// Later outcomes than the first are of no interest.
+    /// Delivers the outcome. Later calls are ignored.
     func give(_ outcome: Outcome) {
         let continuation = state.withLock { state -> CheckedContinuation<Outcome, Never>? in
             switch state {

@@ -1,19 +1,18 @@
-// One attempt to be connected to a peer, and the connection that came of it: runs on a task of its own, tells what
-// becomes of it, and ends when it is told to. It may be replaced by a newer one while it still waits for a peer that
-// fell silent.
+// One attempt to connect to a peer, and the resulting connection. A link runs on its own task, reports events, and can
+// be cancelled. A newer link may replace it while its peer is silent.
 import Cluster
 import Raft
 import Synchronization
 
 final class PeerLink: Sendable {
     enum Event: Sendable {
-        /// The peer has been let in and batches go this way.
+        /// The peer was admitted, and this link carries its batches.
         case established
         /// Nothing has come from the peer for some heartbeats.
         case silent
-        /// Something came again.
+        /// Messages from the peer arrive again.
         case heard
-        /// Over; nil when it was not the connection that failed.
+        /// The link has ended, with the error if it failed.
         case ended((any Error)?)
     }
 
@@ -31,7 +30,7 @@ final class PeerLink: Sendable {
         (events, telling) = AsyncStream.makeStream(of: Event.self)
     }
 
-    /// Begins. Unstructured: nobody waits for the end of a connection whose other end is gone.
+    /// Runs `body` in an unstructured task, so that nobody has to wait for a connection to a dead peer.
     func start(_ body: @escaping @Sendable (PeerLink) async throws -> Void) {
         let task = Task { [self] in
             do {

@@ -1,8 +1,7 @@
-// The connections of a node to its peers: for every address one task that connects, shakes hands over gRPC, and then
-// keeps a channel of the chosen transport open until it breaks. A broken connection is reported to the host at once, as
-// a hint that the peer may be dead, and built anew after a short random pause. A connection on which nothing is heard
-// any more is kept, and a new one dialled beside it until one of them works: a way that heals must not wait for the
-// timers of the old one.
+// A node's connections to its peers. One task per address connects, shakes hands over gRPC, and keeps a channel of the
+// chosen transport open. When a connection breaks, the task tells the host at once that the peer may be dead, and
+// reconnects after a short random pause. When a peer falls silent, the task keeps the connection and dials a second one
+// until either works. That way a healed network need not wait for the old connection's TCP timers.
 import Base
 import Cluster
 import GRPCCore
@@ -20,17 +19,16 @@ import Synchronization
 final class PeerNetwork: PeerTransport {
     static let reconnectMilliseconds = 20...80
     static let refusedPause = Duration.seconds(1)
-    /// How often a connection is looked at, and how many such times without anything from its peer make it silent: some
-    /// heartbeats, whatever was set for these.
+    /// The interval between checks of a connection, and the fewest checks without a message after which it is silent.
+    /// `fewestSilentChecks` raises the count for longer time-outs.
     static let silenceCheck = Duration.milliseconds(100)
     static let silentChecks = 5
-    /// A peer that takes connections and says nothing (it may be starting) is dialled less and less often.
+    /// The back-off limit for redialing a peer that accepts connections but sends nothing (it may be starting).
     static let silentChecksMax = 80
-    /// How long, and how often meanwhile, a silent connection is looked at once more when its peer has shaken hands
-    /// anew.
+    /// The interval and count of the last checks of a silent connection, after a new handshake with its peer.
     static let graceLook = Duration.milliseconds(10)
     static let graceLooks = 20
-    /// Three of these and a pause fit into a second after a cut has healed.
+    /// The connect time-out is short, so that peers reconnect quickly after a network partition heals.
     static let liveness = SocketLiveness(connectTimeout: .milliseconds(500), unacknowledgedMax: .seconds(10))
 
     private struct Connection {
@@ -46,12 +44,12 @@ final class PeerNetwork: PeerTransport {
     private let logger: Logger
     private let connections = Mutex<[NodeID: Connection]>([:])
     private let connecting = Mutex<Set<ListenAddress>>([])
-    /// Of addresses that could not be reached at the last attempt: why.
+    /// The reason for each address whose last connection attempt failed.
     private let failures = Mutex<[ListenAddress: String]>([:])
     private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)
     private let droppedBefore = Atomic<UInt64>(0)
-    /// Told when a formed cluster refuses this node, which can't heal by waiting.
+    /// Called when a formed cluster refuses this node permanently.
     private let refused: @Sendable (String) -> Void
 
     init(
@@ -72,7 +70,7 @@ final class PeerNetwork: PeerTransport {
         if sends.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.sendsPerLook) { reportDrops() }
     }
 
-    /// Batches sent between two looks at what was dropped: asking each time would cost every send a lock.
+    /// The number of sends between checks for dropped batches. Checking on every send would cost a lock each time.
     private static let sendsPerLook: UInt64 = 64
 
     private func reportDrops() {
@@ -83,8 +81,8 @@ final class PeerNetwork: PeerTransport {
             .droppedPeerMessage, "queues to peers were full: \(now - before) batches of messages were dropped")
     }
 
-    /// Whether what is sent now is expected to arrive. On a silent connection it may not, though the peer is heard
-    /// again by its own: a write that went there would have an unknown outcome.
+    /// Whether a message sent now is expected to arrive. False for a silent connection, even if the peer's own
+    /// connection works again: a write sent there would have an unknown outcome.
     func canReach(_ peer: NodeID) -> Bool {
         connections.withLock { $0[peer].map { !$0.link.isSilent } ?? false }
     }
@@ -95,7 +93,7 @@ final class PeerNetwork: PeerTransport {
     }
 
     /// Keeps connections to the given addresses, and to those of the members as they come and go, until cancelled.
-    /// - Parameter named: of the given ones, the only ways to the members of these names.
+    /// A member in `named` is dialed only at the address given there.
     func run(addresses given: [ListenAddress], named: [String: ListenAddress]) async {
         await withDiscardingTaskGroup { group in
             for await _ in directory.changes() {
@@ -109,7 +107,7 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// What stands between this node and the peers that it can't reach, by address.
+    /// Lists the unreachable addresses, each with its reason.
     var obstacles: [String] {
         failures.withLock { $0 }.map { "\($0.key): \($0.value)" }.sorted()
     }
@@ -131,8 +129,8 @@ final class PeerNetwork: PeerTransport {
         connecting.withLock { $0.insert(address).inserted }
     }
 
-    /// The addresses that were given, and those that the membership adds. A given one may lead to a member by another
-    /// way than its own address; who answers there is checked all the same.
+    /// Returns the configured addresses and those from the membership. A configured address may differ from the
+    /// member's advertised one; the handshake checks the identity either way.
     private func wanted(_ given: [ListenAddress], _ named: [String: ListenAddress]) -> [ListenAddress] {
         var addresses = given
         for (name, text) in directory.addresses where named[name] == nil && text != directory.member.address {
@@ -169,7 +167,7 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// - Parameter isSure: the last attempt did not fail; after one that did, whether anybody is there is asked first.
+    /// Starts a link. Pass false for `isSure` after a failure, to probe the address before the handshake.
     private func dial(_ address: ListenAddress, isSure: Bool) -> PeerLink {
         let link = PeerLink()
         link.start { [self] link in
@@ -184,7 +182,7 @@ final class PeerNetwork: PeerTransport {
         return link
     }
 
-    /// Finds out whether a dial has failed for a certificate, and logs that with growing pauses.
+    /// Converts a dial's certificate failure to a refusal, and logs it with back-off.
     private func explain(_ error: any Error, of dial: PeerDial, to address: ListenAddress) -> any Error {
         var refusal = error as? PeerRefusal ?? dial.refusal
         if (error as? RPCError)?.code == .unauthenticated {
@@ -198,7 +196,7 @@ final class PeerNetwork: PeerTransport {
         return refusal
     }
 
-    /// Stays with a link, and with those that take its place, until the last one has ended.
+    /// Follows a link and its replacements until the last one ends.
     /// - Returns: why it ended.
     private func follow(_ first: PeerLink, to address: ListenAddress) async -> (any Error)? {
         var link = first
@@ -229,7 +227,7 @@ final class PeerNetwork: PeerTransport {
         return .ended(nil)
     }
 
-    /// Tries to connect anew for as long as nothing is heard on `link`.
+    /// Dials a replacement while `link` is silent.
     private func dialBeside(_ link: PeerLink, at address: ListenAddress) async -> PeerLink? {
         while link.isSilent, !Task.isCancelled {
             let newer = dial(address, isSure: false)
@@ -274,9 +272,8 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// Whether a connection beside the one that is silent is still wanted now that the peer has shaken hands. A peer
-    /// that stood still answers on the old connection too, within moments, and what is under way there must not be sent
-    /// again.
+    /// Whether a silent connection still needs replacing after a new handshake. A peer that was only paused soon
+    /// answers on the old connection too, and the messages in flight there must not be sent again.
     private func mayReplaceConnection(to id: NodeID) async throws -> Bool {
         guard let current = connections.withLock({ $0[id] }), current.link.isSilent else { return true }
         if await current.channel.isStuck() { return true }
@@ -291,7 +288,7 @@ final class PeerNetwork: PeerTransport {
 
     // MARK: One peer
 
-    /// Runs a channel until it breaks or another takes its place; the host hears of its begin and of its end.
+    /// Runs a channel until it breaks or is replaced. Reports the connect and the disconnect to the host.
     private func serve(
         _ channel: any PeerChannel, to member: Member, at address: ListenAddress, as link: PeerLink
     ) async throws {
@@ -309,7 +306,7 @@ final class PeerNetwork: PeerTransport {
             directory.connections.forget(number)
             if release(member.id, link) {
                 inbox.post(.disconnected(member.id), lane: .control)
-                // Of a node that stops it is no news.
+                // Losing peers is expected while this node stops.
                 logger.log(
                     level: Task.isCancelled ? .debug : .warning, "lost a peer",
                     metadata: ["peer": "\(member.name)", "address": "\(address)", "why": "\(why)"])
@@ -328,8 +325,8 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// Says when nothing comes from a peer any more. Counts looks and no time: a process that stood still has heard
-    /// nobody.
+    /// Tells `link` when the peer falls silent or resumes. Counts checks instead of elapsed time, so that a pause of
+    /// this process doesn't make all peers look silent.
     private func listen(for member: Member, on channel: any PeerChannel, _ link: PeerLink) async throws {
         let peer = member.id
         let arrivals = directory.arrivals.counter(of: peer)
@@ -340,7 +337,7 @@ final class PeerNetwork: PeerTransport {
             try await Task.sleep(for: Self.silenceCheck)
             let value = arrivals.value
             if value != heard {
-                // After a cut the peer's own new connection may be the first that works, and says nothing of this one.
+                // After a partition the peer's new connection may work while this outgoing one is still stuck.
                 if checks >= patience, await channel.isStuck() { continue }
                 heard = value
                 if checks >= patience { link.tell(.heard) }
@@ -358,15 +355,15 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// Longer where messages take longer: twice the time after which a leader is missed.
+    /// The checks that span twice the current election time-out, which grows on slow networks.
     private var fewestSilentChecks: Int {
         max(Self.silentChecks, Int(inbox.counters.lossMilliseconds.load(ordering: .relaxed) / 50))
     }
 
-    /// Of peers that were silent on their last connection: looks after which they count as silent on the next.
+    /// For each peer whose last connection fell silent: the checks after which its next one counts as silent.
     private let silence = Mutex<[NodeID: Int]>([:])
 
-    /// Takes the place of no connection, or of one on which nothing is heard.
+    /// Registers the connection if the peer has none, or only a silent one. Returns whether it did.
     private func claim(_ id: NodeID, _ connection: Connection) -> Bool {
         let (isOurs, replaced) = connections.withLock { connections -> (Bool, PeerLink?) in
             let current = connections[id]
@@ -375,14 +372,14 @@ final class PeerNetwork: PeerTransport {
             return (true, current?.link)
         }
         if let replaced {
-            // What was under way on it is lost.
+            // The messages in flight on the old connection are lost.
             inbox.post(.disconnected(id), lane: .control)
             replaced.cancel()
         }
         return isOurs
     }
 
-    /// False: another connection has taken the place.
+    /// Unregisters the link's connection. Returns false if it was already replaced.
     private func release(_ id: NodeID, _ link: PeerLink) -> Bool {
         connections.withLock { connections in
             guard connections[id]?.link === link else { return false }

@@ -1,20 +1,20 @@
-// The two times that all members of a cluster must be set to alike: promises that leases rest on count by them. They
-// are said in every handshake; a node that was set otherwise is refused, by both sides.
+// The two times that must be equal on all members, because leases depend on them. Every handshake carries them, and
+// nodes with different values refuse each other.
 import Cluster
 import Raft
 import StrataProtocol
 
-/// How often a leader is heard, and after how long it is missed.
+/// The heartbeat interval and the election time-out.
 struct PeerTiming: Hashable, Sendable {
     var heartbeatMilliseconds = 50
     var electionMilliseconds = 150
 
-    /// A leader must be heard so many times before it may be missed.
+    /// The fewest heartbeat intervals in an election time-out.
     static let heartbeatsPerElectionMin = 3
     /// Length of the host's tick; shorter times are rounded up to it.
     private static let tickMilliseconds = 10
 
-    /// Why these don't go together; nil when they do.
+    /// The error message if the election time-out is too short for the heartbeat interval.
     var problem: String? {
         guard electionMilliseconds < Self.heartbeatsPerElectionMin * heartbeatMilliseconds else { return nil }
         return "--election-timeout is \(electionMilliseconds) ms and --heartbeat-interval \(heartbeatMilliseconds) ms: "
@@ -24,7 +24,7 @@ struct PeerTiming: Hashable, Sendable {
             + "\(electionMilliseconds / Self.heartbeatsPerElectionMin) ms"
     }
 
-    /// Sets a host's times, and those that stand in a fixed relation to them.
+    /// Sets both times in a host's settings, and the time-outs derived from them.
     func apply(to settings: inout ClusterHost.Settings) {
         func ticks(_ milliseconds: Int) -> Int { (milliseconds + Self.tickMilliseconds - 1) / Self.tickMilliseconds }
         let standard = RaftCore.Settings()
@@ -37,13 +37,13 @@ struct PeerTiming: Hashable, Sendable {
                 2, standard.retryTicks.upperBound * loss / standard.lossTicks)
         settings.raft.readForwardTicks = loss
         settings.raft.stallTicks = max(standard.stallTicks, 2 * loss)
-        // Room for two elections within a request's time.
+        // A request's time-out must allow for two elections.
         settings.requestTimeout = max(settings.requestTimeout, UInt64(electionMilliseconds) * 6_000_000)
     }
 }
 
 extension Strata_V1_PeerIdentity {
-    /// Why a node that says this of itself can't be a peer of one with `own` times. Older versions say nothing of them.
+    /// The reason to refuse a sender whose timing differs from `own`. Older versions send no timing and pass.
     func timingRefusal(_ own: PeerTiming) -> PeerRefusalReason? {
         guard heartbeatMilliseconds != 0 || electionMilliseconds != 0 else { return nil }
         guard

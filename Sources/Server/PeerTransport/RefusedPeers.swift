@@ -1,5 +1,5 @@
-// Which refusals of peers stand in the log. A node that waits with `--join` asks every second, and one line a second
-// for the same reason hides all others: it is said once, and again after growing pauses while it goes on.
+// Rate-limits log lines about refused peers. A node that waits with `--join` retries every second and would flood the
+// log. Each refusal is logged once, and then with exponential back-off while it continues.
 import Synchronization
 
 final class RefusedPeers: Sendable {
@@ -9,7 +9,7 @@ final class RefusedPeers: Sendable {
         var pause: UInt64
     }
 
-    /// Between the first two lines and between later ones at most, in nanoseconds.
+    /// The first and the longest pause between two lines, in nanoseconds.
     static let pauseMin: UInt64 = 10_000_000_000
     static let pauseMax: UInt64 = 300_000_000_000
     /// Peers that are remembered; all are forgotten when there are more.
@@ -17,10 +17,7 @@ final class RefusedPeers: Sendable {
 
     private let refusals = Mutex<[String: Refusal]>([:])
 
-    /// Whether a refusal is to be written now.
-    /// - Parameters:
-    ///   - peer: by which name or address it is known.
-    ///   - now: on the monotonic clock.
+    /// Whether to log a refusal now. `peer` is a name or an address; `now` is on the monotonic clock.
     func isWorthALine(_ peer: String, _ why: String, now: UInt64) -> Bool {
         refusals.withLock { refusals in
             var pause = Self.pauseMin

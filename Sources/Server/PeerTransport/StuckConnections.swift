@@ -1,15 +1,14 @@
-// Whether TCP connections to a peer still get through. After a cut the peer may be heard again on a connection of its
-// own while this node's wait for their next retransmission: what is sent on them then comes late or never.
+// Detects outgoing TCP connections that are stuck in retransmission back-off. After a network partition, the peer's
+// connection may work again while messages on this node's connections still arrive late or never.
 import Glibc
 import NIOCore
 import Synchronization
 
 extension Channel {
-    /// One or two may be a line that loses packets.
+    /// One or two retransmissions can be ordinary packet loss.
     private static var stuckRetransmissions: UInt64 { 3 }
 
-    /// What was sent was not acknowledged by the other end's kernel for several retransmissions. False when the kernel
-    /// does not say.
+    /// Whether sent data is still unacknowledged after several retransmissions. False if the kernel doesn't report it.
     func isStuck() async -> Bool {
         guard let options = self as? any SocketOptionProvider else { return false }
         // The first bytes of Linux's `tcp_info`: state, congestion state, retransmissions of what is not acknowledged.
@@ -24,7 +23,7 @@ extension Channel {
 final class ClientConnection: Sendable {
     private let newest = Mutex<(any Channel)?>(nil)
 
-    /// The client connects, for the first time or anew.
+    /// Records the channel each time the client connects.
     func note(_ channel: any Channel) { newest.withLock { $0 = channel } }
 
     /// See ``PeerChannel/isStuck()``.

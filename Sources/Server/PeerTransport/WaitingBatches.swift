@@ -1,11 +1,11 @@
-// Batches that wait for a connection, oldest first, bounded in bytes. A heartbeat takes the place of the one before it
-// that still waits, so that a peer which stood still, or a way that was cut, finds one of each kind and group.
+// Batches queued for a connection, oldest first, bounded in bytes. A heartbeat replaces the previous one in the queue.
+// After a pause or a network partition, the peer therefore gets only one heartbeat per kind and group.
 import Cluster
 
 struct WaitingBatches {
     private struct Waiting {
         var batch: PeerBatch
-        /// What it holds, when that is heartbeats only.
+        /// The batch's heartbeats; nil if it holds any other message.
         var heartbeats: Set<HeartbeatKey>?
     }
 
@@ -16,8 +16,8 @@ struct WaitingBatches {
     private(set) var dropped: UInt64 = 0
 
     /// - Parameters:
-    ///   - bytesMax: what exceeds it is dropped.
-    ///   - replacesHeartbeats: for a lane that carries any.
+    ///   - bytesMax: the queue's capacity; batches that don't fit are dropped.
+    ///   - replacesHeartbeats: true for a lane that carries heartbeats.
     init(bytesMax: Int, replacesHeartbeats: Bool) {
         self.bytesMax = bytesMax
         self.replacesHeartbeats = replacesHeartbeats

@@ -1,11 +1,11 @@
-// Brings finished requests from engine threads to the event loop that owns their connections. One mailbox per event
-// loop: however many requests a commit finishes at once, the loop is woken once and each connection writes and flushes
-// once. It never runs a completion's work on the engine's thread.
+// Passes finished requests from engine threads to the event loop that owns their connections. Each event loop has one
+// mailbox. However many requests a commit finishes, the loop wakes once and each connection writes and flushes once.
+// Completions are never processed on the engine's thread.
 import Cluster
 import NIOCore
 import Synchronization
 
-/// What became of a request to the store.
+/// The result of a request to the store.
 enum RESPOutcome: Sendable {
     case written(Result<UInt64, RequestError>)
     case read(Result<[UInt8]?, RequestError>)
@@ -18,7 +18,7 @@ final class CompletionMailbox: Sendable {
     private struct Entry: Sendable {
         var connection: NIOLoopBound<RESPConnection>
         var sequence: UInt64
-        /// Which key of the request, where it has several.
+        /// The position of the key, in a request with several keys.
         var part: Int
         var outcome: RESPOutcome
     }
@@ -36,7 +36,7 @@ final class CompletionMailbox: Sendable {
         self.eventLoop = eventLoop
     }
 
-    /// Takes one completion; any thread. Wakes the loop if the mailbox was empty.
+    /// Enqueues a completion from any thread. Wakes the loop if the mailbox was empty.
     func post(_ outcome: RESPOutcome, to connection: NIOLoopBound<RESPConnection>, sequence: UInt64, part: Int) {
         let wasEmpty = entries.withLock { entries in
             entries.waiting.append(Entry(connection: connection, sequence: sequence, part: part, outcome: outcome))
@@ -54,7 +54,7 @@ final class CompletionMailbox: Sendable {
             return batch
         }
         for entry in batch { entry.connection.value.complete(entry.sequence, part: entry.part, with: entry.outcome) }
-        // The first that sees a connection continues it; the others find it clean.
+        // Only the first call for each connection does anything.
         for entry in batch { entry.connection.value.continueIfTouched() }
         batch.removeAll(keepingCapacity: true)
         entries.withLock { $0.spare = batch }

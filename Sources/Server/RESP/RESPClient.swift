@@ -1,5 +1,4 @@
-// What a connection knows of its client: its number, and the names that client libraries give themselves. Serves CLIENT
-// and HELLO; it changes nothing in how requests are treated.
+// The ID and the self-reported names of a connection's client, for CLIENT and HELLO. They don't affect other requests.
 import NIOCore
 
 /// What `CLIENT` asks of the connection.
@@ -14,7 +13,7 @@ enum RESPClientRequest {
 
 /// The client of one connection.
 struct RESPClient {
-    /// Counts the connections of the listener from 1; none is used twice.
+    /// Unique within the listener, counted from 1.
     let id: UInt64
     var name: [UInt8] = []
     private var libraryName: [UInt8] = []
@@ -48,7 +47,7 @@ struct RESPClient {
         return .ok
     }
 
-    /// Names stand in lists that are separated by blanks.
+    /// Whether a name is printable ASCII without spaces. Names appear in space-separated lists.
     static func isName(_ bytes: [UInt8]) -> Bool {
         bytes.allSatisfy { $0 > 0x20 && $0 < 0x7f }
     }

@@ -4,12 +4,12 @@
 //   AUTH user password | AUTH token
 //   CLIENT ID | INFO | GETNAME | SETNAME name | SETINFO LIB-NAME|LIB-VER value | NO-EVICT on|off | NO-TOUCH on|off
 //
-// This file only reads credentials; ``RESPAccess`` judges them. No reply may repeat them.
+// This file only parses credentials; `RESPAccess` checks them. No reply may repeat them.
 import NIOCore
 
 /// What HELLO asks for.
 struct RESPHello {
-    /// Nil: the one that is spoken.
+    /// Nil keeps the current protocol version.
     var version: Int?
     /// The client's name, when it says one.
     var name: [UInt8]?
@@ -65,7 +65,7 @@ extension RESPRequest {
         .password(user: String(decoding: credential(parser, index), as: UTF8.self), credential(parser, index + 1))
     }
 
-    /// An argument that is cut here is still too long to be right.
+    /// Copies a credential, up to a limit. A truncated one is still too long to be valid.
     private static func credential(_ parser: RESPParser, _ index: Int) -> [UInt8] {
         parser.withArgument(index) { Array($0.prefix(Credentials.fieldBytesMax)) }
     }
@@ -112,7 +112,7 @@ extension RESPRequest {
         return .client(option.lowercased() == "lib-name" ? .setLibraryName(value) : .setLibraryVersion(value))
     }
 
-    /// Nothing is evicted and nothing is touched here, so either is granted.
+    /// Accepts both values: Strata neither evicts keys nor tracks their last access.
     private static func onOrOff(_ parser: RESPParser) -> RESPRequest {
         let value = parser.withArgument(2, CommandName.pack)
         return .reply(value == CommandName.on || value == CommandName.off ? .ok : .error("ERR syntax error"))

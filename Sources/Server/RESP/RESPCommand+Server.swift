@@ -6,10 +6,10 @@ import NIOCore
 /// A command as `COMMAND INFO` describes it.
 private struct CommandDescription {
     var name: String
-    /// Arguments, the name among them; negative: at least so many.
+    /// The number of arguments, including the name; -N means at least N.
     var arity: Int
     var flags: [String]
-    /// Where the keys stand: first, last, step.
+    /// The positions of the keys: first, last, step.
     var keys: (Int, Int, Int)
 
     init(_ name: String, _ arity: Int, _ flags: [String] = ["fast"], keys: (Int, Int, Int) = (0, 0, 0)) {
@@ -93,7 +93,7 @@ extension RESPRequest {
             return .reply(.error("ERR a pattern has at most \(RESPLimits.patternBytesMax) bytes"))
         }
         let globs = patterns.map { RESPGlob($0) }
-        // A name that several patterns match is told once.
+        // A name that matches several patterns is returned once.
         let found = settings.filter { setting in globs.contains { $0.matches(setting.0.utf8) } }
         return .reply(.map(found.map { ($0.0, .bulk(Array($0.1.utf8))) }))
     }

@@ -1,6 +1,6 @@
-// There are no transactions here, and client libraries send them all the same: redis-py wraps every pipeline in MULTI
-// and EXEC unless it is told not to. Refusing those two alone would carry out what stands between them and then say
-// that it failed. So all of it is refused, as Redis refuses a transaction in which a command was wrong.
+// Strata has no transactions, but client libraries send them: by default redis-py wraps every pipeline in MULTI and
+// EXEC. Refusing only those two would run the commands between them and then report a failure. So the whole transaction
+// is refused, as Redis does when one of its commands is invalid.
 
 extension RESPReply {
     /// The answer to MULTI.
@@ -9,9 +9,10 @@ extension RESPReply {
 }
 
 extension RESPRequest {
-    /// Reads a command that stands behind a refused MULTI.
-    /// - Parameter cameWithIt: both were read from the socket at once. If not, the client may have seen the refusal and
-    ///   gone on with other things, without ever sending EXEC or DISCARD: then only a new connection is of use to it.
+    /// Parses a command that follows a refused MULTI.
+    ///
+    /// `cameWithIt` means that both arrived in one socket read. Otherwise the client may have seen the refusal and may
+    /// never send EXEC or DISCARD, so any other command closes the connection.
     init(behindMulti parser: RESPParser, cameWithIt: Bool) {
         switch parser.withArgument(0, CommandName.pack) {
         case CommandName.exec:

@@ -5,8 +5,8 @@
 //   SESSION CLOSE client
 //   SESSION client SEQ n [ACK m] <one of the writes>
 //
-// A prefix and no state of the connection: pools and pipelines may send each attempt over another one.
-// Docs/Sessions.md.
+// The session is a command prefix, not connection state, because a pool or pipeline may retry on another connection.
+// See Docs/Sessions.md.
 import KeyValue
 
 extension RESPRequest {
@@ -89,7 +89,7 @@ extension RESPRequest {
 }
 
 extension KeyValueWrite {
-    /// Key and value.
+    /// The size of the keys and the value.
     var byteCount: Int {
         switch self {
         case .put(let key, let value): key.count + value.count

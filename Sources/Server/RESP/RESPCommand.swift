@@ -1,13 +1,13 @@
-// Turns a parsed command into a request: which keys and values, or which answer at once. It knows the commands' names
-// and shapes and nothing of sockets or of the store; a wrong shape becomes an answer that says what is wrong.
+// Turns a parsed command into a request for the store, or into an immediate reply. It knows the commands' syntax, but
+// nothing of sockets or the store. A malformed command becomes an error reply.
 import Cluster
 import KeyValue
 
 /// What a command asks for.
 enum RESPRequest {
     case get(key: [UInt8])
-    /// SET, DELETE (one key, answered +OK whether it existed or not), INCR and its kin (answered with the number), DEL
-    /// (answered with how many of the keys existed).
+    /// SET and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
+    /// answers the number of keys that existed.
     case write(KeyValueWrite, session: WriteSequence?)
     case openSession
     case closeSession(client: UInt64)
@@ -23,7 +23,7 @@ enum RESPRequest {
     /// MULTI, which is refused with all that follows up to ``endTransaction(_:)``.
     case multi
     case endTransaction(RESPReply)
-    /// The first line of an HTTP request: someone points a browser at this port. The connection is dropped unanswered.
+    /// A line of an HTTP request, as a browser would send it. The connection is closed without an answer.
     case crossProtocol
 }
 
@@ -86,7 +86,7 @@ enum CommandName {
 }
 
 extension RESPRequest {
-    /// Reads the command that stands ready in `parser`.
+    /// Interprets the command that `parser` has just parsed.
     init(_ parser: RESPParser) {
         let count = parser.argumentCount
         switch parser.withArgument(0, CommandName.pack) {

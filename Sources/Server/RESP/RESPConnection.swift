@@ -1,9 +1,9 @@
-// One RESP connection: parses what arrives, hands requests to the store, and writes the answers in the order of the
-// requests although the requests run at the same time. Everything here happens on the connection's event loop; nothing
-// blocks, nothing awaits. A connection behaves as if its requests ran one after the other: reads run together with
-// reads and writes with writes, which the store applies in the order in which they were handed over; a read waits for
-// the writes before it, a write for the reads before it. It never drops an answer because the client stopped sending,
-// and never buffers without a bound.
+// One RESP connection: parses requests, runs them concurrently in the store, and writes the answers in request order.
+// Everything runs on the connection's event loop; nothing blocks or awaits.
+//
+// Requests appear to run one after the other. Reads overlap with reads, and writes with writes, which the store applies
+// in submission order. A read waits for earlier writes, and a write for earlier reads. No answer is dropped because the
+// client stopped sending, and all buffers are bounded.
 import Base
 import Cluster
 import KeyValue
@@ -20,12 +20,12 @@ final class RESPConnection: ChannelDuplexHandler {
 
     private enum Stage {
         case open
-        /// The last answer is written; what the client still sends is thrown away.
+        /// The last answer is written; further input is discarded.
         case ending
         case closed
     }
 
-    /// What the requests in flight are. Only requests that can't disturb each other are in flight together.
+    /// The kind of the requests in flight. Reads and writes are never in flight together.
     private enum Phase {
         case idle
         case reading
@@ -35,7 +35,7 @@ final class RESPConnection: ChannelDuplexHandler {
     private struct Slot {
         /// Nil while the store works on it.
         var reply: RESPReply?
-        /// Key and value, in flight.
+        /// The size of the request's key and value.
         var bytes = 0
         /// Answered with the number that the write gave, not with +OK.
         var isNumber = false
@@ -44,7 +44,7 @@ final class RESPConnection: ChannelDuplexHandler {
         var outcome = RequestOutcome.ok
     }
 
-    /// Says where an outcome belongs. Any thread may post with it.
+    /// Routes an outcome to its connection and slot, from any thread.
     private struct Ticket: Sendable {
         var mailbox: CompletionMailbox
         var connection: NIOLoopBound<RESPConnection>
@@ -74,7 +74,7 @@ final class RESPConnection: ChannelDuplexHandler {
     private var isProceedWanted = false
 
     private var parser = RESPParser()
-    /// The read that brought a refused MULTI; nil when none is open.
+    /// The `readCount` at which a refused MULTI arrived; nil outside a MULTI.
     private var readOfMulti: UInt64?
     private var readCount: UInt64 = 0
     /// A request that must wait for those before it.
@@ -94,7 +94,7 @@ final class RESPConnection: ChannelDuplexHandler {
     private var watchdog: RepeatedTask?
     private var sequenceAtLastCheck: UInt64?
     private var unfinished = UnfinishedRequest()
-    /// When the requests that are being started were looked at, on the monotonic clock.
+    /// The start time of the current batch of requests, on the monotonic clock.
     private var now: UInt64 = 0
     private var deadline: Scheduled<Void>?
 
@@ -168,7 +168,7 @@ extension RESPConnection {
         context.close(promise: nil)
     }
 
-    /// Holds the channel's reads back while requests wait: that is the backpressure.
+    /// Applies backpressure: delays the channel's reads while requests wait.
     func read(context: ChannelHandlerContext) {
         if isStalled, stage == .open { isReadWanted = true } else { context.read() }
     }
@@ -185,8 +185,8 @@ extension RESPConnection {
         held = nil
     }
 
-    /// A completion is owed within the engine's own deadlines. If the oldest one does not come, the connection must not
-    /// wait for ever: its fate is unknown, and the client is told so. Also ends a client that sends too slowly.
+    /// Answers UNKNOWN if the oldest request is still unanswered after a whole check period; the engine's own deadlines
+    /// should prevent that. Also disconnects a client that sends too slowly.
     private func checkProgress() {
         let awaited = slots.isEmpty && !isStalled && parser.bufferedBytes > 0 ? headSequence : nil
         if let context, unfinished.isOverdue(awaited, now: context.eventLoop.now) { return context.close(promise: nil) }
@@ -209,8 +209,8 @@ extension RESPConnection {
 // MARK: - Requests
 
 extension RESPConnection {
-    /// Goes on as far as possible. Writing and flushing may call back into this handler; such a call is noted and done
-    /// after the one that is running, so that a step always sees a settled state.
+    /// Makes as much progress as possible. Writing and flushing may re-enter this handler. Such a call is deferred
+    /// until the current step ends, so that each step sees a consistent state.
     private func proceed() {
         isProceedWanted = true
         guard !isProceeding else { return }
@@ -222,7 +222,7 @@ extension RESPConnection {
         isProceeding = false
     }
 
-    /// Starts what can be started, writes what can be written, and reads on if there is room.
+    /// Starts requests, writes finished answers, and resumes reading if there is room.
     private func step() {
         guard stage == .open, let context else { return }
         var hasWritten = false
@@ -242,7 +242,7 @@ extension RESPConnection {
         }
     }
 
-    /// True when all that has arrived was started; false when something has to wait.
+    /// Returns true if all buffered requests were started; false if any has to wait.
     private func startRequests(_ context: ChannelHandlerContext) -> Bool {
         now = MonotonicClock.now()
         access.tryCertificate(of: context.channel)
@@ -319,7 +319,7 @@ extension RESPConnection {
         return true
     }
 
-    /// Nothing behind an AUTH is parsed until its outcome takes its place in the order.
+    /// Starts authentication. Later commands are not parsed until its outcome is queued.
     private func signIn(_ credentials: Credentials, _ hello: RESPHello?) {
         guard let handle, let channel = context?.channel else { return }
         access.beginSignIn(credentials, on: channel) { result in
@@ -363,7 +363,7 @@ extension RESPConnection {
 // MARK: - Answers
 
 extension RESPConnection {
-    /// Takes what the store made of a request. Called by the mailbox, on the event loop.
+    /// Records the store's result for a request. The mailbox calls it on the event loop.
     func complete(_ sequence: UInt64, part: Int, with outcome: RESPOutcome) {
         guard stage == .open else { return }
         isTouched = true
@@ -380,7 +380,7 @@ extension RESPConnection {
         }
     }
 
-    /// Goes on after completions were taken, once for all of them.
+    /// Proceeds once after a batch of completions.
     func continueIfTouched() {
         guard isTouched else { return }
         isTouched = false
@@ -404,7 +404,7 @@ extension RESPConnection {
         if inFlight == 0 { phase = .idle }
     }
 
-    /// Writes the answers that are due; true when there were any. Ends the connection behind an answer that says so.
+    /// Writes the answers that are due, and returns whether there were any. Ends the connection after a final answer.
     private func writeReplies(_ context: ChannelHandlerContext) -> Bool {
         guard let first = slots.first, first.reply != nil else { return false }
         var output = context.channel.allocator.buffer(capacity: min(replyBytesHeld + 16, RESPLimits.outputBytesMax))
@@ -431,8 +431,8 @@ extension RESPConnection {
         return true
     }
 
-    /// Flushes what is written, closes the sending side, and waits a moment for the client to close its own, because
-    /// closing a socket that holds unread input resets it, and a reset may eat the answers on their way.
+    /// Flushes, closes the sending side, and waits briefly for the client to close. Closing a socket with unread input
+    /// would reset it, which can discard answers in transit.
     private func end(_ context: ChannelHandlerContext) {
         guard stage == .open, let handle else { return }
         stage = .ending
@@ -455,7 +455,7 @@ extension RESPConnection {
                     handle: handle)
             }
         }
-        // Whatever the client still sends is read, so that its end is seen.
+        // Keep reading, to notice when the client closes.
         if isReadWanted {
             isReadWanted = false
             context.read()

@@ -1,7 +1,7 @@
-// Patterns of names as `CONFIG GET` takes them: `*`, `?`, `[abc]`, `[^a-z]` and `\` before a byte that means itself.
-// Upper and lower case are the same. It must never take longer than the product of both lengths, whatever the pattern.
+// Case-insensitive patterns for `CONFIG GET`: `*`, `?`, `[abc]`, `[^a-z]`, and `\` to escape a byte. Matching must stay
+// O(name × pattern) for every pattern.
 
-/// A pattern and the question whether a name matches it.
+/// A parsed glob pattern.
 struct RESPGlob {
     private enum Part {
         case any
@@ -21,13 +21,13 @@ struct RESPGlob {
 
     private var parts: [Part] = []
 
-    /// Reads a pattern. Every sequence of bytes is one: a bracket that is never closed ends with the pattern.
+    /// Parses a pattern. Any bytes are valid: an unclosed bracket extends to the end.
     init(_ pattern: [UInt8]) {
         var index = 0
         while index < pattern.count {
             switch pattern[index] {
             case UInt8(ascii: "*"):
-                // Several in a row say no more than one.
+                // Consecutive stars are equivalent to one.
                 if case .any? = parts.last { break }
                 parts.append(.any)
             case UInt8(ascii: "?"): parts.append(.one)
@@ -41,7 +41,7 @@ struct RESPGlob {
         }
     }
 
-    /// Reads a set of bytes; the index of the bracket that closes it, or of the pattern's last byte.
+    /// Parses a set of bytes. Returns the index of the closing bracket, or of the pattern's last byte.
     private mutating func readSet(_ pattern: [UInt8], from start: Int) -> Int {
         var index = start
         let isNegated = index < pattern.count && pattern[index] == UInt8(ascii: "^")

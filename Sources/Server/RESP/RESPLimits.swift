@@ -8,7 +8,7 @@ enum RESPLimits {
     /// Elements of one command, as in Redis.
     static let argumentsMax = 1024 * 1024
     static let bulkBytesMax = KeyValueLimits.valueBytesMax
-    /// All of one command: the largest SET, and slack for a long DEL.
+    /// The size of a whole command: the largest SET, plus room for a long DEL.
     static let commandBytesMax = KeyValueLimits.valueBytesMax + 1024 * 1024
     /// Keys of one DEL; each costs a read and a write.
     static let keysPerDeleteMax = KeyValueLimits.keysPerDeleteMax
@@ -16,7 +16,7 @@ enum RESPLimits {
     static let namesMax = 128
     /// One pattern of `CONFIG GET`.
     static let patternBytesMax = 256
-    /// What a client calls itself (`CLIENT SETNAME`, `SETINFO`, `HELLO SETNAME`).
+    /// The length of a client's name (`CLIENT SETNAME`, `SETINFO`, `HELLO SETNAME`).
     static let clientNameBytesMax = 1024
     /// Requests of one connection without a written answer; at this many the server stops reading from the socket.
     static let pipelinedRequestsMax = 1024
@@ -24,7 +24,7 @@ enum RESPLimits {
     static let pipelinedBytesMax = 32 * 1024 * 1024
     /// Bytes of answers that wait for an earlier one before the server stops starting requests.
     static let heldReplyBytesMax = 64 * 1024 * 1024
-    /// Open connections; the next one is told so and closed.
+    /// Open connections. A further one gets an error and is closed.
     static let connectionsMax = 10_000
     /// A parser's buffer that grew beyond this for one big value is given back when it's empty.
     static let idleBufferBytesMax = 1024 * 1024
@@ -33,10 +33,10 @@ enum RESPLimits {
     static let lingerMillisecondsMax: Int64 = 1000
     /// The same while the server shuts down.
     static let shutdownLingerMillisecondsMax: Int64 = 100
-    /// How long the store may take for the oldest request before the connection is told that its fate is unknown; also
-    /// how long a client may take to read the last answers.
+    /// The period of the watchdog, which answers UNKNOWN if the oldest request is unanswered at two checks in a row.
+    /// Also how long a client may take to read the last answers.
     static let answerMillisecondsMax: Int64 = 15_000
-    /// Bytes of answers that are gathered into one write.
+    /// Bytes of answers that are collected into one write.
     static let outputBytesMax = 1024 * 1024
     /// How long `close()` waits for requests in flight.
     static let shutdownMillisecondsMax: Int64 = 5000

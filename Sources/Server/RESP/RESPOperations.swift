@@ -1,10 +1,10 @@
-// What RESP clients ask for, as operations of `RequestMetrics`.
+// Maps RESP commands to the operations of `RequestMetrics`.
 import KeyValue
 
 /// The operations of the RESP front end.
 struct RESPOperations: Sendable {
     let get, put, delete, increment, session: OperationMetrics
-    /// What is answered without the store.
+    /// Commands that are answered without the store.
     let other: OperationMetrics
 
     init(_ metrics: RequestMetrics) {

@@ -1,10 +1,9 @@
-// Cuts a byte stream into commands: RESP2 arrays of bulk strings, and the plain-text lines that a person types into
-// `nc`. It is incremental (a command may arrive byte by byte, each byte is looked at once), copies nothing, and hands
-// out the arguments as ranges of its buffer. It must never accept a length above the limits, for it decides what gets
-// buffered.
+// Splits a byte stream into commands: RESP2 arrays of bulk strings, and inline commands as typed into `nc`. It is
+// incremental: a command may arrive byte by byte, and parsing resumes where it stopped. Bulk arguments are ranges of
+// its buffer, not copies. It must reject any length above the limits, because lengths decide how much is buffered.
 import NIOCore
 
-/// What is wrong with the bytes; the connection can't go on after it.
+/// A protocol violation, which ends the connection.
 struct RESPProtocolError: Error, Hashable, Sendable {
     /// Follows `-ERR Protocol error: `.
     var sentence: String
@@ -27,8 +26,8 @@ struct RESPParser {
             return
         }
         var received = received
-        // What was consumed makes room before the buffer grows: a stream that never pauses between two commands would
-        // make it grow for ever.
+        // Discard consumed bytes before growing. Otherwise a stream that never pauses between two commands would grow
+        // the buffer forever.
         if buffer.writableBytes < received.readableBytes { buffer.discardReadBytes() }
         buffer.writeBuffer(&received)
     }
@@ -39,7 +38,7 @@ struct RESPParser {
     /// How many bytes wait in the buffer, parsed or not.
     var bufferedBytes: Int { buffer.readableBytes }
 
-    /// Looks for one whole command; true when its arguments stand ready. Repeated calls before `consume` are free.
+    /// Parses one command and returns true once it is complete. Repeated calls before `consume` are free.
     mutating func parse() throws(RESPProtocolError) -> Bool {
         while true {
             if progress.isComplete { return true }
@@ -151,7 +150,7 @@ extension RESPParser {
             isComplete = true
         }
 
-        /// Reads on in an array of bulk strings.
+        /// Continues parsing an array of bulk strings.
         mutating func advance(through bytes: UnsafeRawBufferPointer) -> Step {
             if expected < 0 {
                 switch header(in: bytes, max: RESPLimits.argumentsMax) {

@@ -11,7 +11,7 @@ enum RESPReply: Sendable {
     case null
     case bulk([UInt8])
     case integer(Int)
-    /// A word that is no error.
+    /// A simple string.
     case status(String)
     case array([RESPReply])
     case nullArray
@@ -19,12 +19,12 @@ enum RESPReply: Sendable {
     case map([(String, RESPReply)])
     /// A code word and a sentence, without the dash.
     case error(String)
-    /// The same, and the connection ends behind it.
+    /// An error after which the connection closes.
     case fatal(String)
-    /// `+OK`, and the connection ends behind it.
+    /// `+OK`, after which the connection closes.
     case goodbye
 
-    /// Nothing may be answered behind it.
+    /// Whether this is the connection's last answer.
     var endsConnection: Bool {
         switch self {
         case .fatal, .goodbye: true
@@ -56,9 +56,8 @@ enum RESPReply: Sendable {
         }
     }
 
-    /// The code says what the client may do: `TRYAGAIN` was certainly not applied, `UNKNOWN` may have been, `ERR` is
-    /// the request's own fault.
-    /// - Parameter request: its name in the node's log.
+    /// Converts a failure. `TRYAGAIN` means not applied, `UNKNOWN` means possibly applied, and `ERR` means an invalid
+    /// request or a storage failure. `request` is the request's ID in the node's log.
     init(failure: RequestError, request: String? = nil) {
         let sentence = "\(failure)" + (request.map { " (request \($0))" } ?? "")
         switch failure {
@@ -99,7 +98,7 @@ enum RESPReply: Sendable {
         }
     }
 
-    /// One line of text; whatever would end it becomes a blank.
+    /// Writes one line of text, replacing control characters with spaces.
     private static func writeLine(_ type: UInt8, _ text: String, to buffer: inout ByteBuffer) {
         buffer.writeInteger(type)
         for byte in text.utf8 { buffer.writeInteger(byte < 0x20 ? UInt8(ascii: " ") : byte) }

@@ -44,10 +44,9 @@ final class RESPServer: Sendable {
             return true
         }
 
-        /// The number of one more connection.
         func nextID() -> UInt64 { newest.wrappingAdd(1, ordering: .relaxed).newValue }
 
-        /// Admits no more, and names those that are open.
+        /// Stops admitting connections and returns the open ones.
         func startClosing() -> [any Channel] {
             state.withLock { state in
                 state.isClosing = true
@@ -64,19 +63,14 @@ final class RESPServer: Sendable {
         self.connections = connections
     }
 
-    /// The port that is bound, of use when 0 was asked for.
+    /// The bound port; useful when port 0 was requested.
     var port: Int { listener.localAddress?.port ?? 0 }
 
     /// Binds the listener and serves.
     ///
-    /// - Parameters:
-    ///   - port: 0 takes a free one.
-    ///   - service: answers every call within its own deadlines, and applies the writes that one thread hands over in
-    ///     the order in which they were handed over, or as if concurrent where the keys differ.
-    ///   - connectionsMax: one more is told so and closed.
-    ///   - requests: counts what clients do.
-    ///   - diagnostics: told when connections can't be accepted.
-    ///   - gate: limits the connections, and gives them TLS.
+    /// Port 0 selects a free port. `service` must answer every call within its own deadlines, and apply one thread's
+    /// writes to the same key in submission order. A connection beyond `connectionsMax` gets an error and is closed.
+    /// `gate` applies the shared connection limits and TLS; `diagnostics` receives accept failures.
     /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
     static func start(
         host: String, port: Int, group: any EventLoopGroup, service: any KeyValueService,
@@ -143,7 +137,7 @@ final class RESPServer: Sendable {
     }
 }
 
-/// Says one thing to whoever connects and closes. A handler, because nothing leaves a connection before it is active.
+/// Sends one message and closes the connection. It is a handler because only an active channel can send.
 final class LastWords: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

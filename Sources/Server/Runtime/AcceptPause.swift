@@ -1,8 +1,7 @@
-// What a listener does when the system has no descriptor or memory left for one more connection: it stops accepting for
-// a moment, says so once, and goes on by itself. Without this NIO tries again at once and for ever, because the
-// connection that can't be accepted keeps the listening socket readable: an event loop that spins, and takes the
-// processor from the requests whose end would free descriptors. It also stops before the last descriptors are gone.
-// Stands in front of a listening channel's pipeline, of every front end alike.
+// Pauses a listener when the system has no descriptor or memory for another connection, or when only the reserved
+// descriptors are left. It reports that once and resumes by itself. Without it the event loop would spin, because the
+// unaccepted connection keeps the listening socket readable. That would starve the requests whose completion frees
+// descriptors. Every front end puts it first in its listening channel's pipeline.
 import Cluster
 import Glibc
 import NIOCore
@@ -11,12 +10,12 @@ import PosixIO
 final class AcceptPause: ChannelInboundHandler {
     typealias InboundIn = any Channel
 
-    /// How long a listener rests; connections wait in the kernel's queue meanwhile.
+    /// How long a listener pauses; connections wait in the kernel's queue meanwhile.
     static let milliseconds: Int64 = 100
 
     private let listener: String
     private let diagnostics: Diagnostics
-    /// Said already; over with the next connection that leaves enough descriptors.
+    /// Whether the shortage was reported. Reset by the next connection that leaves enough descriptors.
     private var hasReported = false
     private var pause: Scheduled<Void>?
 
@@ -25,8 +24,7 @@ final class AcceptPause: ChannelInboundHandler {
         self.diagnostics = diagnostics
     }
 
-    /// Puts one in front of a listening channel.
-    /// - Parameter listener: its name in the sentence, such as `RESP`.
+    /// Adds the handler to a listening channel. `listener` is its name in the report, such as `RESP`.
     static func install(
         on channel: any Channel, listener: String, diagnostics: Diagnostics
     ) -> EventLoopFuture<Void> {
@@ -89,8 +87,8 @@ final class AcceptPause: ChannelInboundHandler {
         try? context.channel.syncOptions?.setOption(.autoRead, value: isReading)
     }
 
-    /// What NIO does not close a listener for (`ServerSocketChannel.shouldCloseOnReadError`), but for aborted
-    /// connections.
+    /// The errors after which NIO keeps a listener open (`ServerSocketChannel.shouldCloseOnReadError`), except for
+    /// aborted connections.
     private static func isTemporary(_ code: CInt) -> Bool {
         [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(code)
     }

@@ -1,5 +1,5 @@
-// Counts a front end's connections and their bytes. It stands next to the socket or to TLS, where a read or a write
-// is as large as it ever gets, so that it costs two additions each. It never touches what passes.
+// Counts a front end's connections and their bytes, without changing the data. It sits next to the socket or to TLS,
+// where reads and writes are largest, so that counting needs the fewest additions.
 import NIOCore
 import Telemetry
 
@@ -13,7 +13,7 @@ final class ConnectionMeter: ChannelDuplexHandler {
         self.metrics = metrics
     }
 
-    /// Puts one in front of a connection's pipeline. On the connection's event loop.
+    /// Adds a meter at the head of a connection's pipeline. Call it on the connection's event loop.
     static func install(on channel: any Channel, _ metrics: ConnectionMetrics) throws {
         try channel.pipeline.syncOperations.addHandler(ConnectionMeter(metrics), position: .first)
     }

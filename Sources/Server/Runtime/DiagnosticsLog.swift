@@ -1,13 +1,12 @@
-// Writes the engine's diagnostics to the log, a few of each kind in a while, so that trouble which repeats a thousand
-// times a second fills neither the log nor the disk. What was left out is counted and said with the next line of its
-// kind.
+// Writes the engine's diagnostics to the log, rate-limited per kind, so that a repeating problem can't fill the log or
+// the disk. The next line of a kind reports how many were suppressed.
 import Base
 import Cluster
 import Logging
 import Synchronization
 import Telemetry
 
-/// Lines of one kind within a while: the first few are written, the others counted.
+/// A fixed-window rate limit for log lines: the first few are written, the rest are counted.
 struct LineWindow {
     /// Lines of one kind that are written within ``interval``.
     static let linesMax = 5
@@ -18,7 +17,7 @@ struct LineWindow {
     private var lines = 0
     private var leftOut: UInt64 = 0
 
-    /// Whether a line may be written now: how many were left out before it, or nil.
+    /// Returns nil if the line must be suppressed; otherwise the number of lines suppressed before it.
     mutating func admit(now: UInt64) -> UInt64? {
         if lines == 0 || now &- startedAt >= Self.interval {
             startedAt = now
@@ -45,7 +44,7 @@ final class DiagnosticsLog: Sendable {
         self.clock = clock
     }
 
-    /// Diagnostics that end in this log.
+    /// A `Diagnostics` that writes to this log.
     var diagnostics: Diagnostics {
         Diagnostics { [self] kind, message in
             guard let leftOut = admit(kind) else { return }

@@ -1,12 +1,11 @@
-// Room that a node keeps for a start on a full disk (as CockroachDB's ballast file): something else may have filled it
-// to the last byte, and then not even the files could be written that every start writes. It is given up before
-// anything is opened, and made again at the first start that finds room. It must never take room that records could
-// need.
+// Reserves space so that a node can start on a full disk, like CockroachDB's ballast file. Every start writes some
+// files, which fails if another program has filled the disk. On a full disk the ballast is deleted before anything is
+// opened; the next start with enough space recreates it. It must never take space that records could need.
 import FileIO
 import Logging
 
 struct DiskBallast {
-    /// Bytes of the file; on small disks a fortieth of what they have.
+    /// The size of the file. On a small disk it is 1/40 of the capacity instead.
     static let bytesMax: UInt64 = 64 << 20
 
     let folder: String
@@ -14,10 +13,10 @@ struct DiskBallast {
 
     private var path: String { "\(folder)/node/ballast" }
 
-    /// Gives the room up when the disk has less than that left.
+    /// Deletes the ballast if the free space is less than the ballast's size.
     /// - Returns: the bytes that became free; 0 when nothing was done.
     func release() -> UInt64 {
-        // Whatever is wrong with the disk is found, and said, by whoever opens the files.
+        // Ignore disk errors here: opening the node's files will report them.
         guard let space = try? fileSystem.space(at: folder), let bytes = size,
             space.freeBytes < Self.bytes(of: space)
         else { return 0 }
@@ -25,7 +24,7 @@ struct DiskBallast {
         return bytes
     }
 
-    /// Sets the room aside where the disk has plenty. A node does without it where that is not possible.
+    /// Creates the ballast if more than a fifth of the disk is free. If that fails, the node runs without it.
     func reserve() {
         guard size == nil, let space = try? fileSystem.space(at: folder),
             space.freeBytes > space.totalBytes / 5

@@ -1,13 +1,13 @@
-// Runs tasks on the event loops that read and write connections. On the cooperative pool each message of a call would
-// change threads twice, which costs more than most calls. What runs here must never block, nor compute for long: all
-// connections of a loop would wait for it.
+// Runs tasks on the event loops of their connections. On the cooperative pool each message would change threads twice,
+// which costs more than most calls. These tasks must not block or compute for long, because all connections of the loop
+// would wait.
 import NIOCore
 import NIOPosix
 import Synchronization
 
 /// An executor for the tasks that carry messages between connections and the rest of a program.
 final class EventLoopExecutor: TaskExecutor {
-    /// Where the connections are.
+    /// The event loops of the connections.
     let group: MultiThreadedEventLoopGroup
     private let loops: [any EventLoop]
     private let own: Set<ObjectIdentifier>
@@ -19,7 +19,7 @@ final class EventLoopExecutor: TaskExecutor {
         own = Set(loops.map { ObjectIdentifier($0) })
     }
 
-    /// A job stays on the loop that calls, if it is one of these; else the loops take turns.
+    /// Runs the job on the calling loop if that is in `group`; otherwise picks a loop round-robin.
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         let loop: any EventLoop
@@ -32,7 +32,7 @@ final class EventLoopExecutor: TaskExecutor {
     }
 }
 
-/// Does on the cooperative pool what computes for long.
+/// Runs a long computation on the cooperative pool instead of an event loop.
 func besideEventLoops<Value>(_ work: () async throws -> Value) async rethrows -> Value {
     try await withTaskExecutorPreference(globalConcurrentExecutor, operation: work)
 }

@@ -1,29 +1,24 @@
-// Requests that the node could not serve, whatever protocol they came by. Each gets a name that stands in its answer
-// and in the node's log, so that a client's complaint leads to the line that says why. Only failures cost anything, and
-// of a thousand a second a few are written.
+// Logs requests that the node could not serve. Each gets an ID that appears in its answer and in the log, so that an
+// operator can find the reason for a client's error. Successful requests cost nothing, and the log is rate-limited.
 import Base
 import Logging
 import Synchronization
 
 final class FailedRequests: Sendable {
-    /// The header of HTTP, and the metadata of gRPC, in which a client may name its request and finds the name again.
+    /// The HTTP header and gRPC metadata key of the request ID. A client may supply its own ID.
     static let header = "x-request-id"
-    /// Of a name that a client gave.
+    /// The length limit of a client's ID.
     private static let charactersMax = 128
 
     private let logger: Logger?
     private let lines = Mutex(LineWindow())
 
-    /// - Parameter logger: nil where nobody reads a log.
+    /// - Parameter logger: nil disables logging.
     init(logger: Logger? = nil) {
         self.logger = logger
     }
 
-    /// Writes why a request failed.
-    /// - Parameters:
-    ///   - request: what it was, for the log.
-    ///   - given: as its client calls it; else it gets a random name.
-    /// - Returns: the request's name, for the answer.
+    /// Logs why a request failed, and returns its ID for the answer: the client's `given` ID, or else a random one.
     func report(_ request: Logger.Metadata, why: String, given: String?) -> String {
         let name =
             given.map { String($0.prefix(Self.charactersMax)) } ?? String(UInt64.random(in: .min ... .max), radix: 16)

@@ -1,14 +1,13 @@
-// The first reason for which the process has to end, from whichever thread finds it. It is logged at once, and from
-// then on the end is certain: services have a moment to let clients go with an answer, then the process ends with
-// status 1 whatever still waits. A node that can't trust its disk must never live on for as long as its slowest service
-// likes.
+// Ends the process on the first fatal error from any thread. The error is logged at once. Services get a short time to
+// answer their clients; then the process exits with status 1, even if they aren't done. A slow service must not keep a
+// node alive that can't trust its disk.
 import Base
 import Glibc
 import Logging
 import Synchronization
 
 final class FatalSignal: Sendable {
-    /// How long services may take to end in order.
+    /// How long services may take to shut down gracefully.
     static let patienceMilliseconds: UInt32 = 600
 
     private let stream: AsyncStream<ServerError>
@@ -18,9 +17,7 @@ final class FatalSignal: Sendable {
     private let patience: UInt32
     private let end: @Sendable (ServerError) -> Void
 
-    /// - Parameters:
-    ///   - patience: milliseconds from the first reason to the end.
-    ///   - end: ends the process; on a thread of its own.
+    /// A separate thread calls `end` to exit the process, `patience` milliseconds after the first error.
     init(
         logger: Logger, patience: UInt32 = FatalSignal.patienceMilliseconds,
         end: @escaping @Sendable (ServerError) -> Void = FatalSignal.endProcess
@@ -31,7 +28,7 @@ final class FatalSignal: Sendable {
         self.end = end
     }
 
-    /// Takes a reason; the first one decides. Returns at once.
+    /// Reports a fatal error and returns at once. Only the first one counts.
     func fail(_ error: ServerError) {
         let isFirst = watchdog.withLock { watchdog in
             guard watchdog == nil else { return false }
@@ -53,7 +50,7 @@ final class FatalSignal: Sendable {
         return nil
     }
 
-    /// As Main ends the process, but without waiting for anybody.
+    /// Prints the error as `main()` does, and exits immediately.
     private static let endProcess: @Sendable (ServerError) -> Void = { error in
         StandardError.write("Server: \(error.description)\n")
         _exit(1)

@@ -5,9 +5,9 @@ import Logging
 import ServiceLifecycle
 
 struct HandoverService: Service {
-    /// How long a stop waits for other nodes while they take nothing over, in nanoseconds.
+    /// How long the handover waits without progress, in nanoseconds.
     static let patience: UInt64 = 200_000_000
-    /// How long it waits in all. What is left of ``ServeCommand/shutdownMax`` is for clients and files.
+    /// The time limit of the whole handover. The rest of `ServeCommand.shutdownMax` is for clients and files.
     static let waitMax = Duration.milliseconds(2500)
 
     let gate: ServiceGate
@@ -27,7 +27,7 @@ struct HandoverService: Service {
 }
 
 extension NodeRuntime {
-    /// Asks the host to hand its groups over, and waits for that, a little longer than the host has.
+    /// Asks the host to transfer all its leaderships. Returns whether it did so within `HandoverService.waitMax`.
     func handOver() async -> Bool {
         let (outcomes, outcome) = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingOldest(1))
         inbox.post(

@@ -1,5 +1,5 @@
-// How the members of a cluster are, as each says of itself: the node that is asked asks the others. Whoever does not
-// answer in time is reported so, and holds nobody up.
+// Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
+// and doesn't delay the others.
 import Cluster
 import Foundation
 import GRPCCore
@@ -9,7 +9,7 @@ import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
-/// One member's words about itself.
+/// One member's version and lag.
 struct MemberReport: Hashable, Sendable {
     var version: String
     /// Committed entries that the member lacks, over all its groups.
@@ -18,9 +18,7 @@ struct MemberReport: Hashable, Sendable {
     /// How long a member may take to answer.
     static let patience = Duration.milliseconds(700)
 
-    /// Asks all members but this node at the same time.
-    /// - Parameter own: what this node says of itself.
-    /// - Returns: by member; without those that did not answer.
+    /// Asks all other members concurrently, and uses `own` for this node. Omits members that don't answer.
     static func gather(from members: [Member], own: NodeDetails, directory: PeerDirectory) async -> [NodeID:
         MemberReport]
     {
@@ -50,7 +48,7 @@ struct MemberReport: Hashable, Sendable {
         return NodeDetails(version: answer.version, groups: Dictionary(groups) { $1 }, timeMilliseconds: answer.timeMs)
     }
 
-    /// Compares the members with each other: nobody else knows the newest entry of every group.
+    /// Computes each member's lag against the highest commit index that any member reports for each group.
     static func reports(_ details: [NodeID: NodeDetails]) -> [NodeID: MemberReport] {
         var newest: [UInt64: UInt64] = [:]
         for (group, position) in details.values.flatMap(\.groups) {
@@ -67,7 +65,7 @@ struct MemberReport: Hashable, Sendable {
 }
 
 extension NodeDetails {
-    /// This node, by the states of its groups.
+    /// Describes this node from the states of its groups.
     init(_ groups: [(group: GroupID, status: GroupStatus)]) {
         let positions = groups.map { group in
             (group.group.rawValue, Position(committed: group.status.commitIndex, last: group.status.lastIndex))
@@ -82,7 +80,7 @@ extension NodeDetails {
 extension ServiceGate: ClusterReports {
     var ownDetails: NodeDetails { NodeDetails(groups) }
 
-    /// This node with its listeners and switches, which no other member needs to know.
+    /// Describes this node, including its listeners and options.
     func details(of configuration: ServerConfiguration) -> NodeDetails {
         var details = ownDetails
         details.listeners = Dictionary(configuration.toldAddresses.map { ($0.listener, $0.address) }) { $1 }

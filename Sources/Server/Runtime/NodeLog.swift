@@ -1,6 +1,5 @@
-// How a node writes its log: one line for an event, on standard error, as text or as JSON. The level can change while
-// the node runs, and holds for all its loggers. A line that is not wanted costs one atomic load; its words are never
-// made.
+// The node's log: one line per event on standard error, as text or JSON. All loggers share one level, which can change
+// at run time. A disabled line costs one atomic load; its message is never built.
 import Foundation
 import Logging
 import Synchronization
@@ -35,7 +34,7 @@ struct NodeLogHandler: LogHandler {
     private var text: StreamLogHandler
     private let write: @Sendable (String) -> Void
 
-    /// - Parameter write: takes one line of JSON with its end; standard error when not given.
+    /// `write` receives each JSON line, including its line feed.
     init(
         label: String, format: LogFormat, control: LogLevelControl,
         write: @escaping @Sendable (String) -> Void = StandardError.write
@@ -47,7 +46,7 @@ struct NodeLogHandler: LogHandler {
         text.logLevel = .trace
     }
 
-    /// The process's; one logger can't have its own.
+    /// The process-wide level. Setting it on one logger has no effect.
     var logLevel: Logger.Level {
         get { control.level }
         set {}
@@ -75,8 +74,8 @@ struct NodeLogHandler: LogHandler {
         }
     }
 
-    /// One object in a line. Metadata stands beside the message, each value as a text; a name that the line needs
-    /// itself is written with `_` behind it.
+    /// Formats an event as one line of JSON. Metadata values become top-level strings. A key that collides with a
+    /// built-in field gets the suffix `_`.
     private func json(_ event: LogEvent) -> String {
         var fields = [
             "time": Date.now.formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)),

@@ -1,11 +1,11 @@
-// Topics, partitions and their placement in the Prometheus text format. Series by topic are bounded; sums over nodes
-// give the cluster's numbers, because only a partition's leader counts what is produced, stored and removed.
+// Topics, partitions and their placement in the Prometheus text format. The number of per-topic series is bounded. Only
+// a partition's leader counts produced, stored and removed records, so sums over nodes give the cluster's totals.
 import Broker
 import Synchronization
 import Telemetry
 
 extension NodeMetrics {
-    /// The topics without series of their own. No topic can have that name.
+    /// The label for all topics without their own series. It is not a valid topic name.
     static let otherTopics = "(other)"
 
     static func write(_ statistics: BrokerStatistics, to text: inout PrometheusText) {
@@ -66,7 +66,7 @@ extension NodeMetrics {
             ),
             ("strata_topic_log_bytes", .gauge, "Log files of the topic on this node.", { $0.logBytes }),
         ]
-        // Most clusters have no others.
+        // Omit the `(other)` series while it is all zero, as in most clusters.
         let shown = topics.filter { topic in topic.name != nil || readings.contains { $0.value(topic) > 0 } }
         guard !shown.isEmpty else { return }
         for reading in readings {

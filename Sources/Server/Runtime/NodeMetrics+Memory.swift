@@ -1,5 +1,4 @@
-// Where a node's memory goes: per allocator and use, of the store against its budget, of the log entries held in
-// memory. Read when somebody asks.
+// Memory metrics: by allocator and use, the store's usage and budget, and log entries in memory. Read on each scrape.
 import Cluster
 import Glibc
 import Memory

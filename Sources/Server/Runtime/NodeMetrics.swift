@@ -1,5 +1,5 @@
-// A node's metrics: made once, each with its sentence. Groups' states are read from the status table when somebody
-// asks.
+// A node's metrics. Instruments are created once, each with a help text. The states of groups are read from the status
+// table on each scrape.
 import Broker
 import Cluster
 import CoreMetrics
@@ -17,7 +17,7 @@ final class NodeMetrics: Sendable {
     private let switches: Switches
     private let connections: ConnectionGate?
     private let exposure: Exposure?
-    /// Of the front ends.
+    /// The metrics of the front ends.
     let requests: RequestMetrics
 
     init(
@@ -85,7 +85,7 @@ final class NodeMetrics: Sendable {
         return registry.exposition() + text.text
     }
 
-    /// Groups that are named one by one; beyond that only the controller and the key-value group are, and sums for all.
+    /// The most groups that get their own series. With more, only the controller and the key-value group do.
     static let namedGroupsMax = 18
 
     private func writeSums(_ groups: [(group: GroupID, status: GroupStatus)], to text: inout PrometheusText) {
@@ -138,7 +138,7 @@ final class NodeMetrics: Sendable {
             ("strata_raft_last_index", "Newest entry of the group's log.", { Double($0.lastIndex) }),
             ("strata_raft_first_index", "Oldest entry that the group's log still has.", { Double($0.firstIndex) }),
         ]
-        // One series for each partition of a node with thousands would drown whoever scrapes it.
+        // A series for each of thousands of partitions would overload the scraper.
         let named = groups.count <= Self.namedGroupsMax ? groups : groups.filter { $0.group < .firstPartition }
         guard !named.isEmpty else { return }
         for reading in readings {

@@ -1,5 +1,5 @@
-// The threads of a running node: one that runs the host, log writers, a pool for reads, and one for the store's
-// background work. It joins the engine, which never waits, to the disk, the clock and the peers, which do.
+// The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
+// thread. They connect the engine, which never waits, to the disk, the clock and the peers.
 import AccessControl
 import Base
 import Broker
@@ -16,11 +16,11 @@ import Storage
 import StrataNode
 import Synchronization
 
-/// Carries messages to other nodes; the two peer transports are its implementations.
+/// Carries messages to other nodes. `PeerNetwork` implements it for both TCP and gRPC.
 protocol PeerTransport: AnyObject, Sendable {
     /// Must not block; may drop.
     func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID)
-    /// True while there is a connection on which what is sent now is expected to arrive.
+    /// Whether a message sent to the peer now is expected to arrive.
     func canReach(_ peer: NodeID) -> Bool
 }
 
@@ -28,24 +28,24 @@ final class NodeRuntime: Sendable {
     /// Log writers; groups are spread over them.
     static let storageThreads = 2
     static let readThreads = 2
-    /// How often the store's background work is looked after, in nanoseconds: while entries are applied, and else.
+    /// The intervals of the store's maintenance, in nanoseconds: while entries are being applied, and while idle.
     static let maintenanceInterval: UInt64 = 10_000_000
     static let idleMaintenanceInterval: UInt64 = 50_000_000
-    /// How often consumers whose time to wait is over are looked for.
+    /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
 
     let inbox: HostInbox
     let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
-    /// Entries read back for followers and for apply, apart from requests.
+    /// Reads log entries for followers and for apply, separately from clients' reads.
     private let fetching = BlockingPool(name: "strata-fetch", threads: 1)
-    /// State machines that read or write files, or have much to apply.
+    /// Applies entries for state machines that do file I/O or have a large backlog.
     private let applying = BlockingPool(name: "strata-apply", threads: 1)
-    /// Opening of partitions, and files of the node itself.
+    /// Opens partitions and writes the node's own files.
     let opening = BlockingPool(name: "strata-open", threads: 1)
-    /// Hashes of whole stores and logs: one at a time, behind everything else.
+    /// Hashes whole stores and logs, and prepares backups: one at a time, at low priority.
     private let hashing = BlockingPool(name: "strata-hash", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let stateHash = Mutex<NodeStateHash?>(nil)
-    /// One thread: work around snapshots keeps its order, and never stands in front of a read or of the log.
+    /// Runs snapshot tasks on one thread, so that they stay in order and never delay reads or log writes.
     private let snapshotThread = BlockingPool(
         name: "strata-snapshot", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let chunkThreads = BlockingPool(
@@ -72,7 +72,7 @@ final class NodeRuntime: Sendable {
         }
     }
 
-    /// What other threads may use of a node that is running.
+    /// The parts of a running node that other threads may use.
     struct Services: Sendable {
         var keyValue: any KeyValueService
         var broker: any BrokerService
@@ -88,17 +88,18 @@ final class NodeRuntime: Sendable {
         /// Nil while the key-value group is out of service because its files can't be opened.
         var store: (any KeyValueStore)?
         var snapshots: SnapshotCounters
-        /// Puts together what the node knows of its topics now.
+        /// Collects the current statistics of the node's topics.
         var brokerStatistics: @Sendable () -> BrokerStatistics
         var removals: RemovalCounters
         var disk: DiskWatermark
     }
 
     /// Opens a node on its own thread and runs it there until ``stop()``.
-    /// - Parameters:
-    ///   - declared: called on the host's thread whenever the controller's log declares other members.
-    ///   - departed: called once, from the host's thread, when this node was removed and has handed everything over.
-    ///   - failed: called once, from the host's thread, when the node's storage has failed.
+    ///
+    /// The callbacks run on the host's thread:
+    /// - `declared`: whenever the desired membership changes.
+    /// - `departed`: once, when this node was removed and has handed everything over.
+    /// - `failed`: once, when the node's storage has failed.
     func start(
         cluster: FormedCluster, member: Member, options: Node.Options, transport: any PeerTransport,
         fileSystem: any FileSystem, declared: @escaping @Sendable (ClusterMembership) -> Void,
@@ -144,7 +145,7 @@ final class NodeRuntime: Sendable {
         }
     }
 
-    /// Ends every thread. What was acknowledged is on disk already.
+    /// Stops every thread. Acknowledged writes are already on disk.
     func stop() {
         stopping.store(true, ordering: .sequentiallyConsistent)
         wakeup.wake()
@@ -172,13 +173,13 @@ final class NodeRuntime: Sendable {
             metrics.turn(nanoseconds: now - start)
             if due > now, inbox.prepareToSleep() { wakeup.sleep(nanoseconds: due - now) }
         }
-        // The log writers do it before they end: whatever is damaged from now on can't look like an interrupted write.
+        // The log writers seal the logs before they stop, so that later damage can't look like an interrupted write.
         node.host.sealLogs()
         node.host.close()
     }
 
-    /// Wakes consumers and answers producers whose time to wait is over, and has consumer groups looked after. A thread
-    /// of its own: whatever the store has to do, nobody is late.
+    /// Starts the thread that times out waiting consumers and producers, maintains logs, and polls consumer groups. It
+    /// is separate so that the store's maintenance can't delay it.
     private func startWaking(waitersOf node: Node) {
         let (topics, broker, consumerGroups) = (node.topics, node.broker, node.consumerGroups)
         let thread = WorkerThread(name: "strata-waiters") { [self] in
@@ -230,7 +231,7 @@ final class NodeRuntime: Sendable {
     }
 }
 
-/// The outside of the host: queues in front of threads and sockets.
+/// The host's environment: queues that feed the other threads and the sockets.
 private final class RuntimeEnvironment: HostEnvironment {
     private let storage: [StorageThread]
     private let fetching: BlockingPool

@@ -39,9 +39,9 @@ struct NodeService: Service {
                 try? await gracefulShutdown()
                 return nil
             }
-            // The first to end decides: a failure, or the wish to stop.
+            // The first task to end decides: a failure, or a shutdown request.
             let first = await group.next() ?? nil
-            // From here on the end is certain, however long the others take.
+            // After a failure the process exits, however long the other tasks take.
             if let first { fatal.fail(first) }
             group.cancelAll()
             return first
@@ -82,7 +82,7 @@ struct NodeService: Service {
             guard var member = cluster.members.first(where: { $0.id == directory.member.id }) else {
                 return .refused("this node is not a member of the cluster that formed")
             }
-            // It may have been started at another address than the record has.
+            // The node may have been started with an address that differs from the stored one.
             member.address = directory.member.address
             let fatal = fatal
             let services = try await runtime.start(
@@ -105,7 +105,7 @@ struct NodeService: Service {
         return nil
     }
 
-    /// Says, more and more seldom, what a cluster that has not formed waits for.
+    /// Logs the progress of cluster formation, at growing intervals.
     private func reportForming() async {
         var pause = Duration.seconds(2)
         while directory.cluster == nil {
@@ -118,7 +118,7 @@ struct NodeService: Service {
         }
     }
 
-    /// Peers hear of other members at once; the folder learns of them in the background.
+    /// Handles a new membership: updates the peer directory at once, and the data folder in the background.
     private var declared: @Sendable (ClusterMembership) -> Void {
         { [directory, runtime, folder, fatal, logger] membership in
             guard let cluster = directory.take(membership) else { return }
@@ -134,7 +134,7 @@ struct NodeService: Service {
         }
     }
 
-    /// Stores the members' newest starts whenever one is heard of, and once more when cancelled.
+    /// Stores the members' newest starts whenever they change, and once more when cancelled.
     private func rememberStarts() async {
         var stored = starts.peers
         func store() {
@@ -145,7 +145,7 @@ struct NodeService: Service {
                 do {
                     try starts.store(known)
                 } catch {
-                    // Only a copy of a member's folder is told apart by them.
+                    // Not fatal: the starts only serve to detect a copy of a member's folder.
                     logger.warning("could not store the members' starts", metadata: ["why": "\(error)"])
                 }
             }

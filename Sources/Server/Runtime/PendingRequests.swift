@@ -1,7 +1,6 @@
-// Requests that wait for the engine, each with a deadline. The engine answers by calling back on a thread of its own; a
-// client must not wait for ever if it does not. Whoever comes first, the answer or the deadline, resolves the request,
-// and nothing resolves it twice. One table and one timer serve all requests: a timer of its own would cost each more
-// than the rest of its way.
+// Requests that wait for the engine, each with a deadline, so that no client waits forever. The engine answers through
+// a callback on its own thread. The answer or the deadline, whichever is first, resolves a request exactly once. All
+// requests share one table and one timer, because a timer per request would cost more than the request itself.
 import Cluster
 import NIOCore
 import NIOPosix
@@ -12,11 +11,11 @@ import Tracing
 final class PendingRequests: Sendable {
     /// Requests in flight; one more is refused as unavailable.
     static let requestsMax = 65_536
-    /// How exactly deadlines are kept.
+    /// The interval between checks for expired deadlines.
     static let sweepMilliseconds: Int64 = 50
     /// The deadline of a request that names none.
     static let defaultMilliseconds: Int64 = 10_000
-    /// The longest that a client may ask for.
+    /// The longest time-out that a client may request.
     static let millisecondsMax: Int64 = 300_000
 
     /// What a deadline means for a request.
@@ -27,7 +26,7 @@ final class PendingRequests: Sendable {
         case write
     }
 
-    /// One request; resolves once. Sendable as its superclass is; what it adds is constant or behind a lock.
+    /// One request, resolved once. It is Sendable because its own fields are constant or behind a lock.
     final class Request<Value: Sendable>: Expiring, @unchecked Sendable {
         typealias Answer = Result<Value, RequestError>
 
@@ -67,7 +66,7 @@ final class PendingRequests: Sendable {
         }
     }
 
-    /// What the table knows of a request.
+    /// The type-erased part of a request that the table stores.
     class Expiring: @unchecked Sendable {
         // Sendable because `deadline` is constant and `slot` is written and read under the table's lock only.
         fileprivate let deadline: NIODeadline
@@ -105,7 +104,7 @@ final class PendingRequests: Sendable {
         timer.withLock { $0?.cancel() }
     }
 
-    /// Registers a request. Nil, and `answer` is called at once, when there are too many.
+    /// Registers a request. If too many are in flight, calls `answer` with a failure and returns nil.
     func begin<Value: Sendable>(
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds,
         answer: @escaping @Sendable (Result<Value, RequestError>) -> Void
@@ -133,7 +132,7 @@ final class PendingRequests: Sendable {
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds,
         start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
     ) async -> Result<Value, RequestError> {
-        // What the engine takes: for a write until a majority has it and it is applied, here or at the leader.
+        // The span covers the engine's time: for a write, until it is committed and applied, here or at the leader.
         let span = InstrumentationContext.startPart(kind == .write ? "commit" : "read")
         defer { span?.end() }
         return await withCheckedContinuation { continuation in
@@ -144,7 +143,7 @@ final class PendingRequests: Sendable {
         }
     }
 
-    /// As `run`, and answers at once when the stream that asks is over.
+    /// Like `run(_:within:start:)`, but fails at once when `end` is reached.
     func run<Value: Sendable>(
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds, until end: StreamEnd,
         start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
@@ -165,8 +164,8 @@ final class PendingRequests: Sendable {
         }
     }
 
-    /// Fails what is over its time.
-    /// - Complexity: O(n) in the most requests that ever were in flight together.
+    /// Fails the requests whose deadlines have passed.
+    /// - Complexity: O(n), where n is the peak number of requests in flight.
     private func sweep(now: NIODeadline) {
         let expired = table.withLock { table -> [Expiring] in
             guard table.free.count < table.slots.count else { return [] }

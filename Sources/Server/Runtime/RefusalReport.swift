@@ -1,6 +1,5 @@
-// Says in the log which requests the node could not serve, whatever protocol they came by: one line in a while, made
-// from the counters that exist anyway, so that a request costs nothing for it. Why they failed is in the lines around
-// it and in the clients' answers.
+// Periodically logs one line that counts the requests that the node could not serve, over all protocols. It uses
+// existing counters, so it adds no cost to requests. The reasons are in nearby log lines and in the clients' answers.
 import Logging
 import ServiceLifecycle
 
@@ -24,7 +23,7 @@ struct RefusalReport: Service {
         }
     }
 
-    /// What has come since, as "12 Put over http, 3 Produce over grpc"; nil when that is nothing.
+    /// Describes the increase, as "12 Put over http, 3 Produce over grpc"; nil if there is none.
     static func sentence(_ before: [String: UInt64], _ now: [String: UInt64]) -> String? {
         let new = now.map { (name: $0.key, count: $0.value - min($0.value, before[$0.key] ?? 0)) }
             .filter { $0.count > 0 }

@@ -1,5 +1,5 @@
-// Reads the configuration again on SIGHUP and changes what can change while the node runs. What can't, and a file that
-// is wrong by now, leave everything as it was, and the log says so: a running node never ends because of its file.
+// Reloads the configuration on SIGHUP and applies the reloadable settings. Other changes, and an invalid file, are only
+// logged: a running node never stops because of its configuration file.
 import Configuration
 import Logging
 import ServiceLifecycle
@@ -7,9 +7,9 @@ import UnixSignals
 
 struct ReloadService: Service {
     let sources: SettingSources
-    /// What the node was started with.
+    /// The settings at the node's start.
     let started: EffectiveSettings
-    /// Of the running node.
+    /// The configuration of the running node.
     let node: ServerConfiguration
     let level: LogLevelControl
     let logger: Logger
@@ -23,7 +23,7 @@ struct ReloadService: Service {
         try? await gracefulShutdown()
     }
 
-    /// Returns what holds from now on.
+    /// Reloads the settings and returns them; returns `running` if they are invalid.
     func reload(from running: EffectiveSettings) -> EffectiveSettings {
         do {
             let settings = try sources.effective()

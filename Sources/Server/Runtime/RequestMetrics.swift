@@ -1,6 +1,6 @@
-// What clients ask of a node and how it answers: requests by front end, operation and outcome, how long they took, and
-// each front end's connections and bytes. Instruments are made once and kept by the front ends; a request costs three
-// relaxed additions. An operation has series from its first request on, so that a node shows only what it is used for.
+// Metrics of client requests: counts by front end, operation and outcome, latencies, and each front end's connections
+// and bytes. The front ends create their instruments once; a request costs three relaxed additions. An operation's
+// series appear with its first request, so a node exposes only operations that are in use.
 import Base
 import Cluster
 import Logging
@@ -47,7 +47,7 @@ final class OperationMetrics: Sendable {
     let labels: [PrometheusText.Label]
     private let api: String
     fileprivate let frontEnd: FrontEnd
-    /// Nil: nobody asked for traces.
+    /// Nil if tracing is off.
     let tracer: TraceFile?
     private let failures: FailedRequests
     private let slow: SlowOperations
@@ -68,10 +68,7 @@ final class OperationMetrics: Sendable {
         self.failures = failures
     }
 
-    /// Counts a request.
-    /// - Parameters:
-    ///   - begun: when it came in, on the monotonic clock.
-    ///   - now: when it was answered.
+    /// Counts a request that arrived at `begun` and was answered at `now`, both on the monotonic clock.
     func record(since begun: UInt64, _ outcome: RequestOutcome, now: UInt64 = MonotonicClock.now()) {
         let nanoseconds = now - min(now, begun)
         times.record(nanoseconds: nanoseconds)
@@ -98,14 +95,14 @@ final class OperationMetrics: Sendable {
     /// Probes, scrapes and the console's own requests, which the console does not show.
     fileprivate var isMonitoring: Bool { api == "Status" }
 
-    /// Counts what a request carried: keys, values and records, without what its protocol adds.
+    /// Counts a request's payload bytes: keys, values and records, without protocol overhead.
     func count(received: Int, sent: Int) {
         if received > 0 { receivedBytes.increment(by: UInt64(received)) }
         if sent > 0 { sentBytes.increment(by: UInt64(sent)) }
     }
 
     /// Writes to the log why a request could not be served; see ``FailedRequests``.
-    /// - Returns: the request's name, for the answer; nil when the request itself was wrong.
+    /// - Returns: the request's ID, for the answer; nil unless `outcome` is `unavailable` or `failed`.
     func nameFailure(_ outcome: RequestOutcome, why: @autoclosure () -> String, given: String? = nil) -> String? {
         guard outcome == .unavailable || outcome == .failed else { return nil }
         let request = Logger.Metadata(uniqueKeysWithValues: labels.map { ($0.name, "\($0.value)") })
@@ -137,7 +134,7 @@ final class OperationMetrics: Sendable {
     }
 }
 
-/// A request whose end may come from several places; counted once.
+/// Counts a request once, even if several code paths end it.
 final class RequestObservation: Sendable {
     private let operation: OperationMetrics
     private let begun = MonotonicClock.now()
@@ -150,7 +147,7 @@ final class RequestObservation: Sendable {
         span = operation.startSpan()
     }
 
-    /// The first call counts.
+    /// Records the outcome. Later calls are ignored.
     func end(_ outcome: RequestOutcome) {
         guard !isOver.exchange(true, ordering: .relaxed) else { return }
         operation.record(since: begun, outcome)
@@ -174,32 +171,31 @@ struct FrontEndTotals: Encodable {
     let unserved, connections, receivedBytes, sentBytes: UInt64
 }
 
-/// Everything that clients did on this node.
+/// The request and connection metrics of all front ends.
 final class RequestMetrics: Sendable {
     let grpc = ConnectionMetrics()
     let http = ConnectionMetrics()
     let resp = ConnectionMetrics()
     let slow = SlowOperations()
     private let failures: FailedRequests
-    /// Nil: nobody asked for traces.
+    /// Nil if tracing is off.
     let tracer: TraceFile?
     private let operations = Mutex<[OperationMetrics]>([])
 
-    /// - Parameter logger: where it stands why requests failed.
+    /// `logger` receives the reasons why requests failed.
     init(logger: Logger? = nil, tracer: TraceFile? = nil) {
         self.tracer = tracer
         failures = FailedRequests(logger: logger)
     }
 
-    /// Makes an operation's instruments; to be kept.
-    /// - Parameter api: what it does; the same name in every front end that has it.
+    /// Creates an operation's instruments, which the caller keeps. All front ends use the same `api` name for it.
     func operation(_ api: String, of frontEnd: FrontEnd) -> OperationMetrics {
         let operation = OperationMetrics(api, of: frontEnd, failures: failures, slow: slow, tracer: tracer)
         operations.withLock { $0.append(operation) }
         return operation
     }
 
-    /// How many requests could not be served since the start, by what they asked for: `Put over http`.
+    /// The number of unserved requests since the start, keyed like `Put over http`.
     var unserved: [String: UInt64] {
         let counts = operations.withLock { $0 }.map { operation in
             (operation.labels.map(\.value).joined(separator: " over "), operation.unserved)
@@ -207,7 +203,7 @@ final class RequestMetrics: Sendable {
         return Dictionary(counts, uniquingKeysWith: +)
     }
 
-    /// By front end, without the requests of monitoring.
+    /// The totals of each front end, excluding monitoring requests.
     var totals: [FrontEndTotals] {
         let all = operations.withLock { $0 }
         return [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp)].map { frontEnd, sockets in

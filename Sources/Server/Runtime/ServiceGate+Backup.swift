@@ -1,4 +1,4 @@
-// Copies of the node's groups while the node behind the gate is still forming or opening.
+// Forwards backup requests to the node, or refuses them until it has started.
 import Cluster
 import StrataNode
 

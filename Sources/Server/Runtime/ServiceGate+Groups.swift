@@ -1,4 +1,4 @@
-// Consumer groups while the node behind the gate is still forming or opening.
+// Forwards consumer group requests to the node, or refuses them until it has started.
 import Cluster
 import ConsumerGroups
 import GroupService

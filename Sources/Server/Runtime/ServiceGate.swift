@@ -1,5 +1,5 @@
-// The services that front ends hold from the first moment on, while the node behind them is still forming or opening.
-// Until it is there, every request gets a clear "not yet, nothing was written".
+// Forwards the front ends' requests to the node's services. While the cluster is forming or the node is starting, every
+// request fails as unavailable, which guarantees that nothing was written.
 import AccessControl
 import Broker
 import Cluster
@@ -28,7 +28,7 @@ final class ServiceGate: Sendable {
 
     var current: NodeRuntime.Services? { services.withLock { $0 } }
 
-    /// Each request of a secured node asks for it, so the other services are not copied along.
+    /// Avoids copying all of `Services`, because a secured node reads this on every request.
     var access: (any AccessService)? { services.withLock { $0?.access } }
 
     var notYet: RequestError {

@@ -1,6 +1,5 @@
-// The log writers: a thread that takes everything queued, writes each group's share with one write and one sync, and
-// tells the host. While it syncs, the next share gathers: that is the group commit. A failed write or sync is never
-// retried.
+// A log writer: a thread that drains its queue, stores each group's requests with one write and one sync, and tells the
+// host. Requests that arrive during a sync form the next batch (group commit). A failed write or sync is never retried.
 import Base
 import Cluster
 import Foundation
@@ -23,10 +22,8 @@ final class StorageThread: @unchecked Sendable {
     private let thread = Mutex<WorkerThread?>(nil)
     private let transport = Mutex<(any PeerTransport)?>(nil)
 
-    /// - Parameters:
-    ///   - measured: told how long each write with its syncs took, and how many they were.
-    ///   - batches: all groups' writes of a turn go to the disk as one batch; otherwise one after another, each told of
-    ///     as soon as it is done.
+    /// Starts the thread. With `batches`, the drained writes of all groups go to the disk together. Otherwise they run
+    /// one by one, and each is reported when done. `measured` receives each write's nanoseconds and number of syncs.
     init(name: String, inbox: HostInbox, batches: Bool, measured: @escaping @Sendable (UInt64, Int) -> Void) {
         self.inbox = inbox
         self.batches = batches
@@ -35,13 +32,13 @@ final class StorageThread: @unchecked Sendable {
         thread.withLock { $0 = worker }
     }
 
-    /// Since when the write under way has been running.
+    /// The start time of the current write; nil if there is none.
     var busySince: UInt64? {
         let since = busySinceOrZero.load(ordering: .relaxed)
         return since == 0 ? nil : since
     }
 
-    /// From now on other members hear from this thread what is durable, and not from the host.
+    /// Makes this thread, instead of the host, acknowledge durable writes to other members.
     func answer(over transport: any PeerTransport) { self.transport.withLock { $0 = transport } }
 
     func submit(_ request: StorageRequest) {
@@ -49,7 +46,7 @@ final class StorageThread: @unchecked Sendable {
         let isFirst = queue.isEmpty
         queue.append(request)
         condition.unlock()
-        // Not before: the thread would wake only to wait for the lock.
+        // Signal after unlocking, or the thread would wake only to wait for the lock.
         if isFirst { condition.signal() }
     }
 
@@ -65,7 +62,7 @@ final class StorageThread: @unchecked Sendable {
     private func loop() {
         while let requests = next() {
             for batch in StorageTurn(requests).batches {
-                // Nobody else's write waits for a store that is being replaced.
+                // Install snapshots last, so that the batch's other writes don't wait for them.
                 let installs = batch.filter(\.isInstall)
                 let writes = batch.filter { !$0.isInstall }
                 if batches, writes.count > 1 {
@@ -78,10 +75,10 @@ final class StorageThread: @unchecked Sendable {
         }
     }
 
-    /// Does one write and says how long it took, then tells the host what came of it.
+    /// Performs and times one write, sends its acknowledgements to peers, and posts the receipts to the host.
     private func time(_ runs: [StorageTurn.Run], _ write: () -> [StorageReceipt]) {
         let start = MonotonicClock.now()
-        // To replace a store takes as long as it takes: that is no stuck disk.
+        // Replacing a store may take long, and must not count as a stuck disk.
         if !runs.contains(where: \.isInstall) { busySinceOrZero.store(start, ordering: .relaxed) }
         var receipts = write()
         busySinceOrZero.store(0, ordering: .relaxed)

@@ -8,13 +8,13 @@ import SegmentedLog
 import Storage
 import StrataNode
 
-/// Checks, shows and saves storage files.
+/// Verifies, dumps and repairs storage files.
 struct StorageCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "storage", abstract: "Checks, shows and saves the files of a store that is not running.",
         subcommands: [StorageVerifyCommand.self, StorageDumpCommand.self, StorageRepairCommand.self])
 
-    /// Runs an engine call, turning its error into a command's.
+    /// Runs an engine call and converts its error to a `CommandError`.
     static func attempt<Result>(_ call: () throws(StorageError) -> Result) throws(CommandError) -> Result {
         do throws(StorageError) {
             return try call()
@@ -73,7 +73,7 @@ struct StorageDumpCommand: ParsableCommand {
             ["byte", "frame", "index", "term", "offset", "records", "payload bytes"], rightAligned: [0, 2, 3, 4, 5, 6])
         for frame in dump.frames {
             let header = frame.header
-            // A marker has its own position in place of a count.
+            // A sync marker stores its own position in the count field.
             let records = header.kind == .syncMarker ? "-" : String(header.recordCount)
             table.add([
                 String(frame.position), "\(header.kind)", String(header.index), String(header.term),
@@ -99,7 +99,7 @@ struct StorageDumpCommand: ParsableCommand {
     }
 }
 
-/// Goes on with what is left: of a store, into a new folder; of a replica, in its place.
+/// Salvages a store into a new folder, accepts a replica's loss in place, or rebuilds the registry.
 struct StorageRepairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair", abstract: "Copies what is readable of a damaged store, or accepts what a replica lost.",

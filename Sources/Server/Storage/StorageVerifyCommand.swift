@@ -1,5 +1,4 @@
-// `Server storage verify`: every byte of a node that is not running, its stores and its segmented logs alike. It reads
-// only.
+// `Server storage verify`: checks every byte of a stopped node's stores and segmented logs. It changes nothing.
 import ArgumentParser
 import Base
 import FileIO

@@ -1,5 +1,5 @@
-// A piece of work with its beginning and its end, and how it is written: a line of OTLP JSON (opentelemetry-proto,
-// `ExportTraceServiceRequest`), as OpenTelemetry's file exporter writes and its collector reads.
+// A span and its encoding as one line of OTLP JSON (opentelemetry-proto, `ExportTraceServiceRequest`). OpenTelemetry's
+// file exporter writes the same format, and its collector reads it.
 import Foundation
 import Synchronization
 import Tracing
@@ -43,7 +43,7 @@ final class RecordedSpan: Tracing.Span {
 
     func setStatus(_ status: SpanStatus) { state.withLock { $0.status = status } }
 
-    /// Nothing in a node makes events or links; those of others are left out.
+    /// Events and links are ignored; Strata itself creates none.
     func addEvent(_ event: SpanEvent) {}
     func addLink(_ link: SpanLink) {}
 
@@ -53,7 +53,7 @@ final class RecordedSpan: Tracing.Span {
         setStatus(SpanStatus(code: .error, message: "\(error)"))
     }
 
-    /// The first call counts.
+    /// Ends the span and writes it if it is sampled. Later calls are ignored.
     func end<Instant: TracerInstant>(at instant: @autoclosure () -> Instant) {
         guard trace.isSampled else { return }
         let found = state.withLock { state -> State? in
@@ -103,7 +103,7 @@ struct OTLPExport: Codable, Sendable {
 }
 
 struct OTLPAttribute: Codable, Sendable {
-    /// One of them. Numbers are texts, because JSON's have no 64 bits.
+    /// Exactly one field is set. Integers are strings, because JSON numbers can't hold 64 bits.
     struct Value: Codable, Sendable {
         var stringValue: String?
         var intValue: String?

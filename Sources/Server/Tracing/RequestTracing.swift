@@ -1,5 +1,5 @@
-// One span for each request of a client that is traced, and what it says: operation, outcome, and the partition where
-// there is one. Without a tracer a request must cost no more than the question for it.
+// Creates one span for each traced request, with its operation, outcome and partition, if any. Without a tracer, the
+// only cost must be a nil check.
 import Base
 import Broker
 import GRPCCore
@@ -8,7 +8,7 @@ import Tracing
 
 extension OperationMetrics {
     /// Begins the span of a request; nil when it is not traced.
-    /// - Parameter caller: where the client stands in its trace; of the current task when not given.
+    /// - Parameter caller: the client's trace context; by default, that of the current task.
     func startSpan(
         below caller: @autoclosure () -> InstrumentationContext? = InstrumentationContext.current
     ) -> RecordedSpan? {
@@ -18,8 +18,8 @@ extension OperationMetrics {
         return start(caller, tracer, at: DefaultTracerClock.now)
     }
 
-    /// Writes the span of a request that is over, of a protocol that knows no traces.
-    /// - Parameters: on the monotonic clock.
+    /// Writes the span of a finished request, if it is sampled. For protocols without a trace context. Both times are
+    /// on the monotonic clock.
     func recordSpan(since begun: UInt64, _ outcome: RequestOutcome, now: UInt64) {
         guard let tracer, tracer.samplesNext() else { return }
         let end = DefaultTracerClock.now
@@ -46,20 +46,20 @@ extension RecordedSpan {
         end()
     }
 
-    /// Does a request's work, whose parts are spans below this one.
+    /// Runs a closure with this span as the parent of new spans.
     func around<Value>(_ work: () async throws -> Value) async rethrows -> Value {
         try await InstrumentationContext.withValue(context, operation: work)
     }
 
     /// Names the partition as OpenTelemetry's conventions for messaging do.
     func name(topic: String, partition: UInt32) {
-        // The request was not checked yet: what waits to be written has to be small.
+        // The topic is not validated yet. Truncate it, to keep queued spans small.
         attributes["messaging.destination.name"] = String(topic.unicodeScalars.prefix(BrokerLimits.topicNameBytesMax))
         attributes["messaging.destination.partition.id"] = "\(partition)"
     }
 }
 
-// MARK: - Where clients say it
+// MARK: - Extracting a client's trace context
 
 struct HTTPTraceExtractor: Extractor {
     func extract(key: String, from fields: HTTPFields) -> String? {
@@ -74,7 +74,7 @@ private struct GRPCTraceExtractor: Extractor {
 }
 
 extension TraceFile {
-    /// Where a client stands in its trace; nil when it says nothing of it.
+    /// Returns the client's trace context; nil if it sent no valid one.
     func caller<Carrier, Extract: Extractor>(_ carrier: Carrier, _ extractor: Extract) -> InstrumentationContext?
     where Extract.Carrier == Carrier {
         var context = InstrumentationContext.topLevel
@@ -83,7 +83,7 @@ extension TraceFile {
     }
 }
 
-/// Passes a gRPC client's place in its trace on to whoever serves the call, also to the parts of a stream.
+/// Propagates a gRPC client's trace context to the call's handler, including the handler of a stream.
 struct TraceInterceptor: ServerInterceptor {
     let tracer: TraceFile
 

@@ -1,5 +1,5 @@
-// Which trace a request belongs to, as clients say it in the header `traceparent` (W3C Trace Context, level 1). What is
-// not understood is ignored, as the standard asks: a trace must never make a request fail.
+// The trace context that clients send in the `traceparent` header (W3C Trace Context, level 1). An invalid header is
+// ignored, as the standard requires: tracing must never make a request fail.
 import Tracing
 
 /// The ids of a span, as `traceparent` has them: lower case hexadecimal.
@@ -11,12 +11,12 @@ struct TraceContext: Hashable, Sendable {
     let trace: String
     /// 16 digits.
     let span: String
-    /// The span above this one; nil for the first of a trace.
+    /// The parent's span ID; nil for a root span, and for a client's span.
     let parent: String?
-    /// Whoever began the trace wants its spans kept.
+    /// Whether the trace's spans are recorded.
     let isSampled: Bool
 
-    /// `00-<32 digits>-<16 digits>-<flags>`; nil for anything else. Later versions may have more behind that.
+    /// Parses `00-<32 digits>-<16 digits>-<flags>`. Later versions of the standard may append fields.
     init?(header text: String) {
         let parts = text.split(separator: "-", maxSplits: 4, omittingEmptySubsequences: false)
         guard parts.count >= 4, zip(parts, [2, 32, 16, 2]).allSatisfy({ $0.utf8.count == $1 }),
@@ -27,7 +27,7 @@ struct TraceContext: Hashable, Sendable {
         (trace, span, parent, isSampled) = (String(parts[1]), String(parts[2]), nil, flags & 1 == 1)
     }
 
-    /// A span below `parent`, or the first one of a new trace.
+    /// Creates a child of `parent`, or the root of a new trace.
     init(below parent: TraceContext?, isSampled: Bool) {
         trace = parent?.trace ?? Self.random() + Self.random()
         span = Self.random()
@@ -48,7 +48,7 @@ struct TraceContext: Hashable, Sendable {
     }
 }
 
-/// Where work stands in a trace.
+/// The context key of the current span.
 private enum TracePlace: InstrumentationContextKey {
     struct Value: Sendable {
         var context: TraceContext
@@ -58,15 +58,15 @@ private enum TracePlace: InstrumentationContextKey {
 }
 
 extension InstrumentationContext {
-    /// Of the request's client, or of a span of this node.
+    /// The current span, which belongs to the client or to this node.
     var trace: TraceContext? { self[TracePlace.self]?.context }
 
-    /// - Parameter file: where the span is written; nil when it is a client's.
+    /// Sets the current span. `file` is where it is written; nil for a client's span.
     mutating func enter(_ context: TraceContext, in file: TraceFile? = nil) {
         self[TracePlace.self] = TracePlace.Value(context: context, file: file)
     }
 
-    /// Begins a part of the request that the current task works on; nil when that is not traced.
+    /// Starts a child span of the current task's request; nil if the request is not traced.
     static func startPart(_ name: String) -> RecordedSpan? {
         guard TraceFile.isInUse else { return nil }
         guard let current, let place = current[TracePlace.self], place.context.isSampled else { return nil }

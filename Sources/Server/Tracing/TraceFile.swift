@@ -1,7 +1,6 @@
-// The tracer of a node, through swift-distributed-tracing: spans go to a file, for those who ask for it by
-// --trace-file. A thread of its own encodes and writes them; a request never waits for that. What the thread can't keep
-// up with, and what the disk does not take, is lost and counted. The file has a bound: a full one is renamed, and takes
-// the place of the one before.
+// The node's tracer for swift-distributed-tracing, enabled by --trace-file. A separate thread encodes and writes spans,
+// so a request never waits for the file. Spans are dropped and counted if the queue is full or a write fails. A full
+// file is rotated, and replaces the previous full one.
 import Base
 import Foundation
 import Glibc
@@ -11,9 +10,9 @@ import Tracing
 
 /// Writes spans to a file.
 final class TraceFile: Tracer {
-    /// Of one file; beside it lies at most one that is full.
+    /// The size limit of one file. At most one rotated file is kept.
     static let bytesMax: UInt64 = 64 << 20
-    /// Spans that wait for being written; one more is lost.
+    /// The most spans in the queue; further ones are dropped.
     static let waitingMax = 8192
 
     private struct Output {
@@ -22,7 +21,7 @@ final class TraceFile: Tracer {
     }
 
     private static let used = Atomic<Bool>(false)
-    /// Whether this process has ever had one: without it nothing can be traced, and nobody looks.
+    /// Whether this process has ever created a tracer. If not, callers skip looking up the trace context.
     static var isInUse: Bool { used.load(ordering: .relaxed) }
 
     private let node: String
@@ -31,15 +30,13 @@ final class TraceFile: Tracer {
     private let bytesMax: UInt64
     private let thread: BlockingPool
     private let waiting = Atomic<Int>(0)
-    /// For the thread; nil while the file can't be opened.
+    /// Used by the writer thread; nil while the file can't be opened.
     private let output: Mutex<Output?>
     private let written = Counter()
     private let lost = Counter()
 
-    /// Appends to the file, which is made when it is missing.
-    /// - Parameters:
-    ///   - node: its name, in each span.
-    ///   - sampling: of the requests whose clients say nothing of it, one of so many is traced; 0: none.
+    /// Opens the file for appending, and creates it if needed. Each span carries the name `node`. One in `sampling`
+    /// requests without a trace context is traced; 0 means none.
     /// - Throws: ``ServerError`` when the file can't be written.
     init(path: String, node: String, sampling: UInt64, bytesMax: UInt64 = TraceFile.bytesMax) throws(ServerError) {
         guard let output = Self.open(path) else { throw Self.unwritable(path) }
@@ -49,8 +46,8 @@ final class TraceFile: Tracer {
         thread = BlockingPool(name: "strata-traces", threads: 1, niceness: WorkerThread.bulkNiceness)
     }
 
-    /// Fails when the file could not be written, before anything is made.
-    /// - Parameter data: the node's data folder, which may have to be made first.
+    /// Throws if the file's folder is not writable, without creating anything. Accepts any path inside the data folder
+    /// `data`, which may not exist yet.
     static func check(_ path: String, data: String) throws(ServerError) {
         let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
         let isMadeLater = (folder + "/").hasPrefix(URL(fileURLWithPath: data).path + "/")
@@ -62,10 +59,10 @@ final class TraceFile: Tracer {
         .configuration("--trace-file \(path) can't be written; name a file in a folder that exists")
     }
 
-    /// Whether a request is traced that belongs to no trace yet.
+    /// Decides at random whether to trace a request that has no trace context.
     func samplesNext() -> Bool { sampling > 0 && UInt64.random(in: 0..<sampling) == 0 }
 
-    /// Writes what has ended so far, and ends the thread.
+    /// Writes the queued spans and stops the thread.
     func close() { thread.stop() }
 
     func write(to text: inout PrometheusText) {
@@ -76,8 +73,8 @@ final class TraceFile: Tracer {
 
     // MARK: the file
 
-    /// Has a span written.
-    /// - Parameter span: makes it, on the thread, with the node's name.
+    /// Enqueues a span for writing.
+    /// - Parameter span: builds the span from the node's name; runs on the writer thread.
     func write(_ span: @escaping @Sendable (String) -> OTLPExport) {
         guard waiting.wrappingAdd(1, ordering: .relaxed).newValue <= Self.waitingMax else {
             waiting.wrappingSubtract(1, ordering: .relaxed)
@@ -95,7 +92,7 @@ final class TraceFile: Tracer {
     private func append(_ line: Data) -> Bool {
         output.withLock { output in
             if let full = output, full.byteCount + UInt64(line.count) > bytesMax {
-                // Somebody may have taken the file away.
+                // The file may have been moved or deleted.
                 guard rename(path, path + ".1") == 0 || errno == ENOENT else { return false }
                 output = nil
             }

@@ -1,5 +1,5 @@
-// A peer over gRPC: a client-streaming call for each lane, which lasts as long as the connection. Snapshots have a
-// connection of their own, so that a vote never stands behind a file in a socket.
+// A peer over gRPC: one client-streaming call per lane, which lasts as long as the connection. Snapshots have their own
+// connection, so that a vote never waits behind a file in a socket.
 import Cluster
 import Foundation
 import GRPCCore
@@ -15,15 +15,13 @@ final class GRPCPeerChannel<Transport: ClientTransport>: PeerChannel {
     private let peer: Strata_V1_Peer.Client<Transport>
     private let snapshotPeer: Strata_V1_Peer.Client<Transport>
     private let identity: Strata_V1_PeerIdentity
-    /// That of `peer`.
+    /// The TCP connection of `peer`.
     private let connection: ClientConnection
-    /// From here snapshots are queued. Whoever wakes a stream may start a thread of the pool that serves clients, and
-    /// Linux would hand it the low priority of the thread that reads snapshots.
+    /// Snapshot batches are enqueued from this event loop. Waking a stream may start a thread in the pool that serves
+    /// clients, and on Linux that thread would inherit the low priority of the snapshot reader.
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
 
-    /// - Parameters:
-    ///   - snapshotPeer: a client of its own to the same node.
-    ///   - connection: the one that `peer` has.
+    /// `snapshotPeer` is a second client to the same node. `connection` belongs to `peer`.
     init(
         peer: Strata_V1_Peer.Client<Transport>, snapshotPeer: Strata_V1_Peer.Client<Transport>,
         identity: Strata_V1_PeerIdentity, connection: ClientConnection

@@ -1,4 +1,4 @@
-// Between the engine's idea of a handshake and its protobuf form.
+// Converts handshakes between the engine's types and protobuf, and validates them.
 import Cluster
 import Raft
 import StrataProtocol
@@ -8,7 +8,7 @@ import SwiftProtobuf
 let peerProtocolVersion: UInt32 = 2
 
 extension Strata_V1_PeerIdentity {
-    /// - Parameter disclosure: how much the other side may hear; of `nothing` the protocol's version is left.
+    /// Describes this node as far as `disclosure` allows. With `.nothing`, only the protocol version is set.
     init(_ directory: PeerDirectory, _ disclosure: PeerDisclosure) {
         self.init()
         protocolVersion = peerProtocolVersion
@@ -42,14 +42,14 @@ extension Strata_V1_PeerIdentity {
         return view
     }
 
-    /// The sender speaks this node's protocol.
+    /// The reason to refuse a sender with another protocol version; nil if the versions match.
     var versionRefusal: String? {
         protocolVersion == peerProtocolVersion
             ? nil
             : "it speaks version \(protocolVersion) of the peer protocol, this node version \(peerProtocolVersion)"
     }
 
-    /// The cluster uses commands that the sender can't read.
+    /// The reason to refuse a sender that doesn't support the cluster's feature level; nil if it does.
     func featureRefusal(_ level: UInt32) -> String? {
         featureLevel >= level
             ? nil
@@ -57,17 +57,17 @@ extension Strata_V1_PeerIdentity {
                 + "upgrade it, or start it without --feature-level"
     }
 
-    /// The sender says who it is.
+    /// Whether the sender identifies itself.
     var hasName: Bool { !nodeID.isEmpty && !incarnation.isEmpty && raftID != 0 }
 
-    /// Why this can't be a peer whatever the cluster says.
+    /// The reason to refuse a malformed or incompatible identity, regardless of the membership.
     var formRefusal: PeerRefusalReason? {
         (versionRefusal ?? (hasName ? boundsRefusal : "it does not say who it is")).map {
             PeerRefusalReason(why: $0, told: $0)
         }
     }
 
-    /// What it says is more, or contradicts itself more, than any peer's words do.
+    /// The reason to refuse an identity that exceeds a limit or has inconsistent member lists.
     var boundsRefusal: String? {
         if tcpPort > UInt32(UInt16.max) {
             return "it names port \(tcpPort) for its TCP transport, and there is none above 65535"

@@ -1,6 +1,6 @@
-// The receiving side of the gRPC peer transport: lets peers in by their identity and hands their messages to the host.
-// A stranger gets a refusal that names nobody, the log says why; no message of it reaches the host. Each call
-// checks the certificate of its connection here: no interceptor guards this service.
+// The receiving side of the gRPC peer transport: admits peers by their identity and posts their messages to the host. A
+// stranger gets a refusal that names no member, and its messages never reach the host; the log has the reason. Each
+// call checks its connection's certificate here, because no interceptor guards this service.
 import Base
 import Cluster
 import GRPCCore
@@ -43,7 +43,7 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         if refusal == nil {
             accepted?.markAuthenticated()
             let (member, level) = (view.member.id, request.identity.featureLevel)
-            // A node that asks to be added chooses its own number, and must not speak for a member by it.
+            // A joining node chooses its own Raft ID, and must not use it to impersonate a member.
             let owner = directory.cluster?.membership.member(member)?.member.name
             if owner == nil || owner == view.member.name {
                 inbox.post(.run { $0.noteSupport(of: member, level: level) }, lane: .control)
@@ -117,9 +117,9 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         }
         defer { directory.connections.forget(number) }
         let connection = directory.arrivals.begin(from: peer, run: view.run, lane: lane) { isReplaced.set() }
-        // Behind what came on it: a dead leader's last entries must not make it the leader again.
+        // Post on the same lane, after the messages: a dead leader's last entries must not make it the leader again.
         defer { if connection.end() { inbox.post(.disconnected(peer), lane: lane) } }
-        // One that was replaced and carries nothing ends with the server's own question for a sign of life.
+        // A replaced stream that carries nothing is ended by the server's keepalive ping.
         while let batch = try await iterator.next(), !isReplaced.isSet {
             connection.note()
             inbox.post(.received(from: peer, messages: Array(batch.messages)), lane: lane)

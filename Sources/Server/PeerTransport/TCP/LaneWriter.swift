@@ -1,13 +1,12 @@
-// The control and bulk lanes on their way into their connections. What is small and finds nothing waiting is written by
-// whoever sends it, without waiting for the peer; everything else by the connection's event loop. At any time one of
-// the two writes, never both, or frames would mix. Under TLS only the event loop writes: a write beside it would
-// go out in the clear.
+// Writes the control and bulk lanes to their connections. If nothing is queued, the sending thread writes a small batch
+// itself, without blocking. The connection's event loop writes everything else. Only one of the two writes at a time,
+// or frames would interleave. With TLS only the event loop writes, because a direct write would be unencrypted.
 import Cluster
 import NIOCore
 import NIOSSL
 import Synchronization
 
-/// Both ways into one connection.
+/// Writes to one connection, directly or through its event loop.
 struct LaneWriter: Sendable {
     let channel: any Channel
     /// Nil under TLS.
@@ -16,7 +15,7 @@ struct LaneWriter: Sendable {
     init(_ channel: any Channel) async throws {
         self.channel = channel
         socket = try await channel.eventLoop.submit { () -> FrameSocket? in
-            // Under TLS too: this chooses the congestion control of the connection.
+            // Needed with TLS too, because it selects the connection's congestion control.
             let socket = try FrameSocket.beside(channel)
             let tls = try? channel.pipeline.syncOperations.context(handlerType: NIOSSLHandler.self)
             return tls == nil ? socket : nil
@@ -27,7 +26,7 @@ struct LaneWriter: Sendable {
     var writesDirectly: Bool { socket != nil }
 
     /// Writes as much of a frame as the connection takes at once, on the caller's thread.
-    /// - Returns: what is left for the event loop; nil: nothing. After a failure the connection is about to end.
+    /// - Returns: the bytes left for the event loop; nil if none are left, or if a failure is closing the connection.
     func writeNow(_ frame: [UInt8]) -> ByteBuffer? {
         guard let socket else { return PeerFrames.frame(frame, allocator: channel.allocator) }
         do throws(FrameSocket.Failure) {
@@ -42,14 +41,14 @@ struct LaneWriter: Sendable {
         }
     }
 
-    /// Ends the connection, whoever else holds it.
+    /// Ends the connection, even if another descriptor refers to it.
     func end() {
         if let socket { socket.end() } else { channel.closeAtOnce() }
     }
 }
 
-/// One write at a time, so that what waits for a slow peer waits here, where a heartbeat can take the place of the one
-/// before it, and not in the event loop.
+/// Sends control messages, one write at a time. Batches for a slow peer therefore queue here, where a heartbeat can
+/// replace an older one, and not in the event loop.
 final class ControlLane: Sendable {
     private struct State {
         var waiting = WaitingBatches(.control)
@@ -85,7 +84,7 @@ final class ControlLane: Sendable {
         }
     }
 
-    /// What is to be written next; nil: nothing, and the next batch is the first one.
+    /// Drains the queue. Returns nil if it is empty; the next `push` then starts writing.
     private func take() -> [[UInt8]]? {
         state.withLock { state in
             let batches = state.waiting.take(batchBytesMax: PeerLimits.batchBytesMax)
@@ -109,8 +108,8 @@ final class ControlLane: Sendable {
     func end() { writer.end() }
 }
 
-/// Entries on their way to a peer, in order, bounded in bytes. One thread pushes. Under TLS any thread may push, and
-/// snapshots have such a lane too.
+/// Sends entries to a peer, in order, bounded in bytes. Only one thread may push. With TLS any thread may push, and
+/// snapshots use such a lane too.
 final class BulkLane: Sendable {
     /// Larger batches are copied into the socket by the event loop: the host's thread has other things to do.
     static let directBytesMax = 32 * 1024

@@ -16,8 +16,8 @@ enum PeerFrames {
     }
 }
 
-/// Cuts a byte stream into frames. A frame over the limit ends the connection: its sender is not one of ours. Keeps one
-/// unfinished frame and copies each byte once, so that a stream which never pauses needs no more memory than that.
+/// Splits a byte stream into frames. A frame over the limit ends the connection, because no peer sends one. Buffers
+/// only one unfinished frame, even if the stream never pauses, and copies each byte once.
 struct PeerFrameCutter {
     /// The longest frame that is accepted. Raised when the sender has said who it is.
     var frameBytesMax: Int
@@ -41,8 +41,7 @@ struct PeerFrameCutter {
         }
     }
 
-    /// Takes in what was read up to the end of a frame and hands that out; nil when all was taken in and no frame is
-    /// whole.
+    /// Consumes `bytes` up to the end of a frame and returns the frame. Returns nil if more bytes are needed.
     mutating func next(_ bytes: inout ByteBuffer) throws(Failure) -> [UInt8]? {
         while lengthBytes < 4 || missing > 0 {
             if lengthBytes < 4 {

@@ -1,8 +1,8 @@
-// The sending side of the TCP transport: one connection for each lane. A small batch goes from the host's thread
-// straight into the socket, which spares it the way over another thread; a large one, and what a slow peer leaves over,
-// is written by the connection's event loop (LaneWriter.swift). The snapshot lane leaves its event loop after the
-// hello; that its peer has closed it shows at the next write, the other lanes show it at once. Under TLS all
-// three lanes stay on their event loops, which encrypt and write everything.
+// The sending side of the TCP transport: one connection per lane. The host's thread writes a small batch straight to
+// the socket, which saves a thread hop. The event loop writes large batches and the remainder of partial writes
+// (LaneWriter.swift). The snapshot lane leaves its event loop after the hello, so it notices a closed connection only
+// at the next write; the other lanes notice at once. With TLS all three lanes stay on their event loops, which encrypt
+// and write everything.
 import Cluster
 import Glibc
 import NIOCore
@@ -25,7 +25,7 @@ final class TCPPeerChannel: PeerChannel {
     private let snapshots: SnapshotLane
     private let snapshotsEnded: EventLoopFuture<Void>
 
-    /// Connects all lanes and says who calls.
+    /// Connects all lanes and sends the hello on each.
     init(
         host: String, port: Int, identity: Strata_V1_PeerIdentity, dial: PeerDial, group: any EventLoopGroup,
         liveness: SocketLiveness
@@ -75,7 +75,7 @@ final class TCPPeerChannel: PeerChannel {
     }
 
     deinit {
-        // Also when it never ran: another connection to the same node was first.
+        // The channel may never have run, if another connection to the same node came first.
         close()
     }
 

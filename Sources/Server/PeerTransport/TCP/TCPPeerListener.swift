@@ -1,6 +1,7 @@
-// The receiving side of the TCP transport. Its port, chosen by the kernel unless it was given, is told to peers in the
-// handshake. A connection says who it is in its first frame and is checked like a handshake; a stranger is cut off and
-// logged. The listener never answers, and under TLS it reads no frame of a caller without a node certificate.
+// The receiving side of the TCP transport. The handshake advertises its port, which the kernel chooses unless it is
+// configured. A connection's first frame identifies the caller and is checked like a handshake; a stranger is
+// disconnected and logged. The listener never answers. With TLS it reads no frame from a caller without a node
+// certificate.
 import Base
 import Cluster
 import Logging
@@ -61,8 +62,8 @@ struct TCPPeerListener: Service {
     }
 }
 
-/// Frames of one incoming connection on their way to the host. Lives on its event loop; a connection of the snapshot
-/// lane leaves it after the hello, unless it is encrypted.
+/// Posts the frames of one incoming connection to the host. Runs on the connection's event loop. An unencrypted
+/// snapshot lane leaves the event loop after the hello.
 final class PeerFrameReceiver: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -77,7 +78,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     private var hasLeft = false
     /// TLS may deliver decrypted bytes after the connection was closed.
     private var isClosed = false
-    /// Ends a connection that does not say who calls.
+    /// Closes a connection that sends no hello in time.
     private var helloDeadline: Scheduled<Void>?
 
     init(
@@ -124,7 +125,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
                 inbox.post(.received(from: connection.peer, messages: frame), lane: connection.lane)
             }
         } catch {
-            // Each piece of garbage has another length; they all count as one reason.
+            // Framing errors name different lengths; rate-limit them as one reason.
             let kind = (error as? Refusal)?.description ?? "framing"
             if refused.isWorthALine("\(accepted?.host ?? "?") \(kind)", kind, now: MonotonicClock.now()) {
                 let from = context.remoteAddress.map { "\($0)" } ?? "?"
@@ -137,7 +138,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         isClosed = true
-        // Behind what came on it: a dead leader's last entries must not make it the leader again.
+        // Post on the same lane, after the messages: a dead leader's last entries must not make it the leader again.
         if let connection, !hasLeft, connection.end() {
             inbox.post(.disconnected(connection.peer), lane: connection.lane)
         }

@@ -1,5 +1,5 @@
-// The receiving end of the snapshot lane: a thread that reads whole frames to where they stay and posts them to the
-// host. It lives as long as the connection; the listener ends it with the node, or when the same peer has a newer one.
+// The receiving end of the snapshot lane: a thread that reads whole frames into their final buffers and posts them to
+// the host. It lives as long as the connection. The listener stops it at shutdown, or when the same peer reconnects.
 import Base
 import NIOCore
 import Synchronization
@@ -8,10 +8,8 @@ final class FrameReceiver: Sendable {
     private let socket: FrameSocket
     private let hasStopped = Atomic<Bool>(false)
 
-    /// - Parameters:
-    ///   - rest: what the event loop had read behind the hello.
-    ///   - ended: called once, on the thread, with what went wrong or nil when the peer has closed; not after
-    ///     ``stop()``.
+    /// Starts the thread. `rest` holds the bytes that the event loop read after the hello. The thread calls `ended`
+    /// once, with the failure, or with nil if the peer closed the connection. It doesn't call it after `stop()`.
     init(
         _ socket: FrameSocket, rest: ByteBuffer, name: String,
         received: @escaping @Sendable (FrameSource.Frame) -> Void,

@@ -17,7 +17,7 @@ final class FrameSender: @unchecked Sendable {
     private var hasEnded = false
     private var droppedCount: UInt64 = 0
 
-    /// - Parameter ended: called once, when nothing more can be written; on the thread that writes.
+    /// Starts the writer thread, which calls `ended` once when nothing more can be written.
     init(_ socket: FrameSocket, name: String, waitingBytesMax: Int, ended: @escaping @Sendable () -> Void) {
         self.socket = socket
         self.waitingBytesMax = waitingBytesMax
@@ -33,8 +33,8 @@ final class FrameSender: @unchecked Sendable {
         return droppedCount
     }
 
-    /// Writes a frame where there is room, on the caller's thread, which has it near its processor; queues what is left
-    /// of it, or drops it when too much waits. Never waits for the peer.
+    /// Writes as much of a frame as fits on the caller's thread, which has it in its CPU cache, and queues the rest.
+    /// Drops the frame if the queue is full. Never waits for the peer.
     func push(_ frame: [UInt8]) {
         condition.lock()
         defer { condition.unlock() }
@@ -44,7 +44,7 @@ final class FrameSender: @unchecked Sendable {
         }
         var done = 0
         if queue.isEmpty {
-            // An error shows again where the thread writes.
+            // Ignore an error here: the writer thread will get it too.
             done = (try? socket.write(frame, sent: 0, waits: false)) ?? 0
             if done == frame.count + FrameSocket.lengthBytes { return }
         }
@@ -56,7 +56,7 @@ final class FrameSender: @unchecked Sendable {
         }
     }
 
-    /// Ends the connection and with it the thread; what waits is lost.
+    /// Ends the connection and the thread. Queued frames are lost.
     func stop() {
         condition.lock()
         hasEnded = true

@@ -1,12 +1,12 @@
-// A connected socket that has left the event loop: from here on threads of its own read or write whole frames, straight
-// from and to the memory in which the chunks of files live. It must never be closed while a thread is in a call on it,
-// so the descriptor goes with the last reference; ending is a shutdown, which wakes both sides.
+// A connected socket used outside the event loop. Threads read or write whole frames directly in the buffers of file
+// chunks. The descriptor must not be closed during a system call, so it closes with the last reference. `end()` only
+// shuts the socket down, which wakes both sides.
 import Glibc
 import NIOCore
 
 /// Blocking frames over a stream socket. One thread may read while another writes.
 final class FrameSocket: Sendable {
-    /// Before every frame: how long it is, in little endian.
+    /// The size of the little-endian length before each frame.
     static let lengthBytes = 4
 
     private let descriptor: Int32
@@ -22,8 +22,8 @@ final class FrameSocket: Sendable {
         self.descriptor = descriptor
     }
 
-    /// A second way to write to a channel's connection. Whoever uses it says when the channel may write; the connection
-    /// ends when both are closed, or with ``end()``. Call it on the channel's event loop.
+    /// Duplicates a channel's descriptor for direct writes. The caller must keep them apart from the channel's writes.
+    /// The connection ends when both descriptors are closed, or with `end()`. Call it on the channel's event loop.
     static func beside(_ channel: any Channel) throws -> FrameSocket {
         let copy = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
@@ -34,8 +34,8 @@ final class FrameSocket: Sendable {
         return socket
     }
 
-    /// Takes the connection away from its channel, which is closed without the peer noticing. What the channel has read
-    /// is lost here, what it has been given to write must be written. Call it on the channel's event loop.
+    /// Detaches the connection from its channel, and closes the channel without the peer noticing. Bytes that the
+    /// channel has read are not carried over, and its writes must be complete. Call it on the channel's event loop.
     static func take(from channel: any Channel) throws -> FrameSocket {
         let socket = try beside(channel)
         // First closed, then made blocking: both descriptors share that property.
@@ -47,18 +47,18 @@ final class FrameSocket: Sendable {
         return socket
     }
 
-    /// A peer that answers within this is on this machine or in the same rack. Microseconds.
+    /// A round trip up to this many microseconds means that the peer is on this machine or in the same rack.
     private static let nearRoundTripMax: UInt32 = 1_000
 
-    /// BBR paces: it programs a timer for every segment or two, in a virtual machine an exit to the host each. Where a
-    /// round trip is this short the lane's window alone spaces what is sent, so such a connection gets the kernel's
-    /// usual congestion control. Every other choice of the administrator stays, and a refusal costs speed only.
+    /// Replaces BBR with CUBIC for a nearby peer. BBR's pacing sets a timer for every segment or two, and in a virtual
+    /// machine each costs a VM exit. With a short round trip, the lane's window paces well enough. Any other algorithm
+    /// is kept. If the kernel refuses the change, only speed suffers.
     func dontPaceNearPeer() {
         guard congestionControl.hasPrefix("bbr"), let roundTrip, roundTrip <= Self.nearRoundTripMax else { return }
         congestionControl = "cubic"
     }
 
-    /// Of the sending side, by the kernel's name (tcp(7)); empty where there is none.
+    /// The kernel's name of the sender's congestion control (tcp(7)); empty if there is none.
     var congestionControl: String {
         get {
             var name = [CChar](repeating: 0, count: 16)  // TCP_CA_NAME_MAX
@@ -83,12 +83,12 @@ final class FrameSocket: Sendable {
 
     deinit { close(descriptor) }
 
-    /// Wakes whoever waits in a call, here and at the peer; every later call fails.
+    /// Shuts the socket down, which wakes blocked calls here and at the peer. Every later call fails.
     func end() {
         shutdown(descriptor, Int32(SHUT_RDWR))
     }
 
-    /// Fills `buffer`, waiting for the peer as long as it is there. False: the stream has ended.
+    /// Blocks until `buffer` is full. Returns false if the stream ends first.
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(Failure) -> Bool {
         var done = 0
         while done < buffer.count {
@@ -104,8 +104,8 @@ final class FrameSocket: Sendable {
         return true
     }
 
-    /// Writes a frame of which `sent` bytes are written, its length among them, and says how many are now.
-    /// - Parameter waits: false: only as much as there is room for.
+    /// Continues writing a frame after `sent` bytes, and returns the new total. Both counts include the length prefix.
+    /// If `waits` is false, writes only as much as fits without blocking.
     func write(_ frame: [UInt8], sent: Int, waits: Bool) throws(Failure) -> Int {
         let head = withUnsafeBytes(of: UInt32(frame.count).littleEndian) { [UInt8]($0) }
         let flags = Int32(MSG_NOSIGNAL) | (waits ? 0 : Int32(MSG_DONTWAIT))

@@ -1,10 +1,10 @@
-// Cuts the stream of the snapshot lane into frames, read to where they stay: chunks of files into memory that direct
-// I/O can write, everything else into batches. Knows no socket: it is handed a function that reads. A length is no
-// reason to believe that so much will come: memory grows with what has arrived.
+// Splits the snapshot lane's stream into frames and reads each into its final buffer: file chunks into memory suited to
+// direct I/O, everything else into batches. It reads through a closure, not a socket. A claimed length isn't trusted:
+// memory grows only as bytes arrive.
 import Cluster
 import NIOCore
 
-/// Frames out of what was read already, then out of a stream.
+/// Reads frames from buffered bytes first, then from a stream.
 struct FrameSource {
     enum Frame {
         case batch([UInt8])
@@ -21,7 +21,7 @@ struct FrameSource {
 
     /// - Parameters:
     ///   - rest: the beginning of the stream.
-    ///   - read: what comes behind it.
+    ///   - read: reads the remainder.
     init(rest: ByteBuffer, read: @escaping Read) {
         self.read = read
         self.rest = rest
@@ -50,7 +50,7 @@ struct FrameSource {
         return chunk.fill { fill($0) } ? .chunk(chunk) : nil
     }
 
-    /// A frame of `count` bytes that begins with `head`. Its memory doubles at most with what has arrived.
+    /// Reads a frame of `count` bytes that begins with `head`. Beyond the first reserve, each step at most doubles it.
     private mutating func batch(_ head: [UInt8], _ count: Int) -> [UInt8]? {
         var frame = head
         while frame.count < count {

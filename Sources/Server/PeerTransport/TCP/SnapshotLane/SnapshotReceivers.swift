@@ -21,10 +21,10 @@ final class SnapshotReceivers: Sendable {
         self.logger = logger
     }
 
-    /// Posts a peer's frames to the host until its connection ends. An older one of the same peer is ended: its other
-    /// end may be gone without a word, and its end is no news.
+    /// Posts a peer's frames to the host until the connection ends. Closes the peer's older connection, whose remote
+    /// end may have vanished, without reporting a disconnect.
     func receive(from peer: NodeID, over socket: FrameSocket, rest: ByteBuffer) {
-        // Begun under the lock, so that even one that ends at once is known before it is forgotten.
+        // Start under the lock, so that a receiver that ends at once is registered before `forget` runs.
         let earlier = state.withLock { state -> FrameReceiver? in
             state.lastNumber += 1
             let receiver = begin(peer, state.lastNumber, socket, rest)
