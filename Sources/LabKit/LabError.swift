@@ -7,6 +7,7 @@ public struct LabError: Error, Hashable, Sendable, CustomStringConvertible {
     /// What happened and what to do.
     public var description: String
 
+    /// Creates an error with a message for the user.
     public init(_ description: String) {
         self.description = description
     }

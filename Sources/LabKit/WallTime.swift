@@ -1,16 +1,17 @@
-// Civil time, for names and for nothing that is subtracted.
+// Wall-clock time, for names and timestamps. Don't use it to measure durations.
 import Glibc
 
 /// A moment of civil time, UTC, for file names and report headers.
 public struct WallTime: Hashable, Sendable {
-    /// Since 1970-01-01T00:00:00Z.
+    /// The time since 1970-01-01T00:00:00Z.
     public var milliseconds: Int64
 
+    /// Creates a time from milliseconds since 1970.
     public init(milliseconds: Int64) {
         self.milliseconds = milliseconds
     }
 
-    /// Reads what ``iso8601`` gives; nil for any other text.
+    /// Parses the format of ``WallTime/iso8601``. Fails for any other text.
     public init?(iso8601 text: String) {
         let numbers = text.split { !$0.isNumber }.compactMap { Int32($0) }
         guard numbers.count == 7 else { return nil }
@@ -22,18 +23,19 @@ public struct WallTime: Hashable, Sendable {
         guard numbers[6] < 1000, iso8601 == text else { return nil }
     }
 
+    /// Reads the system's real-time clock.
     public static func now() -> WallTime {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return WallTime(milliseconds: Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000)
     }
 
-    /// `20261121T101502Z`
+    /// The time in the form `20261121T101502Z`.
     public var compact: String {
         formatted("%Y%m%dT%H%M%SZ")
     }
 
-    /// `2026-11-21T10:15:02.118Z`
+    /// The time in the form `2026-11-21T10:15:02.118Z`.
     public var iso8601: String {
         let fraction = String(milliseconds % 1000)
         return formatted("%Y-%m-%dT%H:%M:%S") + "." + String(repeating: "0", count: 3 - fraction.count) + fraction + "Z"

@@ -1,4 +1,4 @@
-// Why LoadGen stops, with the exit code that says it to scripts.
+// LoadGen's errors and exit codes.
 
 /// A failure that ends the run.
 enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -30,7 +30,7 @@ enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
 /// What LoadGen tells its caller.
 enum ExitStatus: Int32 {
     case success = 0
-    /// Something broke that is not the data.
+    /// Any failure other than lost or wrong data.
     case failed = 1
     case usage = 2
     /// An acknowledged write is missing or wrong.

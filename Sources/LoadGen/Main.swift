@@ -36,7 +36,7 @@ enum Main {
         return attempt { () throws(LoadGenError) in try LabRun.run(lab, arguments: arguments) }
     }
 
-    /// Says what went wrong, if anything did.
+    /// Runs `work`. Prints a thrown error and returns its exit status.
     private static func attempt(_ work: () throws(LoadGenError) -> ExitStatus) -> ExitStatus {
         do throws(LoadGenError) {
             return try work()
@@ -46,7 +46,7 @@ enum Main {
         }
     }
 
-    /// `--help` arrives as a command of its own, which knows whose help is asked for and says it by failing.
+    /// Returns the help text. ArgumentParser parses `--help` as a command whose `run()` throws that text.
     static func help(_ command: any ParsableCommand) -> String {
         var command = command
         do {

@@ -20,7 +20,7 @@ import Testing
         #expect(!gap.isCensored)
     }
 
-    /// Answers under way when the fault struck still arrive; the gap begins behind them.
+    /// Answers in flight at the time of the fault still arrive; the gap begins after them.
     @Test func lateAnswersDoNotHideTheGap() {
         let gap = timeline(1000..<3000, without: [1503..<1700]).gap(
             afterFaultAt: 1500 * Self.millisecond, observedUntil: 2900 * Self.millisecond)

@@ -64,7 +64,7 @@ import Testing
         #expect(found >= 5, "both changes are in their place in \(found) of 6 series")
     }
 
-    /// Also: runs of another machine, with other options or not valid say nothing, and a slower commit is named.
+    /// The trend names the slower commit. Invalid runs and runs with another host or other options don't affect it.
     @Test func aSlowerCommitIsInTheIndex() throws {
         var random = SeededRandom(seed: 21)
         let rates = Self.series([(12, 20_000), (8, 15_000)], &random)

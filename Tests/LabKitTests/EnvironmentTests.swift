@@ -1,4 +1,4 @@
-// What is found out about the machine and the checkout.
+// Tests the detection of the machine's properties and of the checkout.
 import Foundation
 import Testing
 

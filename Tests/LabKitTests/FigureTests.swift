@@ -36,7 +36,7 @@ import Testing
         #expect(Scale.label(100, .seconds) == "100")
     }
 
-    /// What XML readers would refuse: an unescaped sign, an element that stays open.
+    /// Checks for errors that XML parsers reject: an unescaped `<` or an unclosed element.
     private func checkMarkup(_ text: String) {
         var open: [Substring] = []
         for part in text.split(separator: "<", omittingEmptySubsequences: false).dropFirst() {
@@ -71,7 +71,7 @@ import Testing
         #expect(RunFigures.all(report).map(\.name) == ["latencies", "trials", "kv_write", "failover", "processes"])
     }
 
-    /// Broken off before the confirmation; its series has another name than any result.
+    /// The search ended before it confirmed a rate, and its series has a name that matches no result.
     @Test func aSearchAnswersOnlyWhatItConfirmed() throws {
         var report = ReportFixture.report()
         report.suite = "search"

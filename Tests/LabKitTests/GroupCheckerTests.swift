@@ -1,4 +1,4 @@
-// The judge of consumer groups: finds shared partitions and lost offsets, and nothing else.
+// The consumer group checker finds shared partitions and lost offsets, without false alarms.
 import LabKit
 import Testing
 
@@ -29,14 +29,14 @@ import Testing
     @Test func aSleeperClaimsNothingWhileItSleeps() {
         #expect(violations(["a": owns([0, 10, 500]), "b": owns([100, 110])]).isEmpty)
         #expect(violations(["a": owns([0, 10, 20]), "b": owns([15])]).count == 1)
-        // It gave the partition up in between.
+        // Member a released the partition in between.
         #expect(violations(["a": owns([0]) + owns([5], []) + owns([10]), "b": owns([5])]).isEmpty)
     }
 
     @Test func anAcknowledgedOffsetStays() {
         #expect(violations(["a": [commit(5, 0, 10)], "b": [commit(6, 20, 30)]]).isEmpty)
         #expect(violations(["a": [commit(5, 0, 10)], "b": [commit(4, 20, 30)]]).count == 1)
-        // Two that are under way together may be stored in either order.
+        // Two concurrent commits may be stored in either order.
         #expect(violations(["a": [commit(5, 0, 10)], "b": [commit(4, 9, 30)]]).isEmpty)
         let read = { (time: UInt64) in GroupEvent(time: time, kind: .reads(partition: 0, offset: 4)) }
         #expect(violations(["a": [commit(5, 0, 10)], "b": [read(11)]]).count == 1)

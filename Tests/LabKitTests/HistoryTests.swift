@@ -1,4 +1,4 @@
-// What all runs of a folder leave together, and the texts that other programs read.
+// Tests the history files of a results folder, and the formats that other programs read.
 import Foundation
 import Testing
 
@@ -34,7 +34,7 @@ import Testing
         ended.state = .complete
         try RunHistory.append(HistoryEntry(ended), results: results)
         #expect(RunHistory.read(results: results).map(\.verdict) == ["valid", "valid", "valid"])
-        // A line of another version disturbs nobody.
+        // Lines that can't be decoded are skipped.
         let path = results + "/history.ndjson"
         let text = try String(contentsOfFile: path, encoding: .utf8) + "{\"timestamp\":1}\nno JSON\n"
         try text.write(toFile: path, atomically: true, encoding: .utf8)

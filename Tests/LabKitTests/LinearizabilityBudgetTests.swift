@@ -1,5 +1,5 @@
-// No key may hide another: a violation is found wherever it is, however hard its neighbours are to judge, and the
-// verdict is the same on every machine. What makes a history wrong is named with as few operations as possible.
+// A key that is hard to check must not hide another key's violation. The verdict is the same on every machine, and the
+// witness of a violation has as few operations as possible.
 
 import Testing
 
@@ -35,7 +35,7 @@ private func writtenAndRead(_ values: UInt64, key: String) -> [KeyOperation] {
         return nil
     }
 
-    /// The case of the field: one hard key used up the time of all.
+    /// Seen in a real run: one hard key used up the time limit of all keys.
     @Test func aHardKeyHidesNoViolationOfAnother() {
         var checker = LinearizabilityChecker()
         checker.secondsMax = 5

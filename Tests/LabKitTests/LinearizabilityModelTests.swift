@@ -1,6 +1,5 @@
-// What calls with results may answer: deletes that count, counters, appends. Known anomalies by hand; histories of a
-// real object that are right by construction, and the same made wrong; and small histories against a checker that tries
-// every order there is.
+// Tests the model of deletes, counters and appends with hand-written anomalies, with histories that are correct by
+// construction, and with corrupted copies of those. Small histories are compared with a brute-force checker.
 
 import Base
 import Testing
@@ -30,13 +29,13 @@ private func isExplained(_ history: [KeyOperation]) -> Bool {
     return search(history.filter { !$0.tellsNothing }, .absent)
 }
 
-/// Calls of every kind to one object that takes one at a time, each stretched around the moment of its effect.
+/// Generates calls of every kind on a sequential object. Each call's interval is stretched around its effect.
 private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperation] {
     var random = SeededRandom(seed: seed)
     var states: [String: KeyState] = [:]
     var history: [KeyOperation] = []
     for number in 1...count {
-        // Of three keys: a register, a counter, a list.
+        // Pick one of three keys: a register, a counter or a list.
         let kind = random.below(3)
         let key = ["register", "counter", "list"][kind]
         let state = states[key] ?? .absent

@@ -1,5 +1,5 @@
-// The judge of the record log must see every anomaly, and must not cry wolf over unknown outcomes, consumers that come
-// late, or answers that overtake reads.
+// The log checker must find every anomaly. It must raise no false alarm for unknown outcomes, late consumers, or reads
+// that arrive before the acknowledgement.
 import Base
 import Testing
 
@@ -58,7 +58,7 @@ private struct History {
         #expect(verdict.check.passed && verdict.line.hasSuffix("no anomaly"))
     }
 
-    /// The producer gave up; what was under way arrives when others have been stored.
+    /// The producer gave up on a record, which then arrives after later records were stored.
     @Test func anUnknownRecordMayLandBehindItsSuccessors() {
         var history = History([0, nil, 1])
         history.read([value(0), value(2), value(1)])
@@ -125,7 +125,7 @@ private struct History {
         #expect(nothing.anomalies == [.lost: 1] && !nothing.verdict.check.passed)
     }
 
-    /// Nobody was promised it, but it was seen.
+    /// The record was never acknowledged, but a consumer read it.
     @Test func aRecordThatWasReadMustStay() {
         var history = History([0, nil])
         history.read([value(0), value(1)], by: 0)

@@ -1,4 +1,4 @@
-// Noise is what the machine did beside the run; a run that was disturbed much can't be valid.
+// Noise is other activity on the machine during a run. Heavy noise makes the run invalid.
 import Base
 import Testing
 
@@ -41,7 +41,7 @@ import Testing
         #expect(!log.checks(knowsServers: false).contains { $0.check == "no_other_load" })
     }
 
-    /// This process's own work is no noise. How much others do beside the tests is not known.
+    /// The load of other programs during the test is unknown, so this only checks that the values are plausible.
     @Test func realCountersAreRead() {
         var log = NoiseLog()
         let end = MonotonicClock.now() + 600_000_000

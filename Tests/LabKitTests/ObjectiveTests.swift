@@ -1,4 +1,4 @@
-// What a user demands of a run is read as it was meant, and judged by what is certain.
+// Tests how objectives are parsed and how measurements are checked against them.
 import Testing
 
 @testable import LabKit
@@ -28,7 +28,7 @@ import Testing
         #expect(misses.count == 1 && misses[0].hasPrefix(text), "\(misses)")
     }
 
-    /// Five values lie beyond p99.9's place: the percentile is not printed, and the maximum stands in for it.
+    /// Only one of the 1000 values lies beyond p99.9, so the maximum replaces that percentile.
     @Test func aPercentileOfTooFewValuesIsJudgedByTheMaximum() throws {
         #expect(Self.point().response.value(at: 0.999) == nil)
         #expect(try !Objective(parsing: "p99.9<40ms").misses(of: Self.point()).isEmpty)

@@ -1,5 +1,5 @@
-// The files that a run leaves: the same report always gives the same bytes, JSON comes back as it went, and Prometheus'
-// own tool accepts the metrics.
+// Tests the files of a run: the same report always gives the same bytes, JSON survives a round trip, and promtool
+// accepts the metrics.
 import Foundation
 import LabKit
 import Testing
@@ -80,7 +80,7 @@ import Testing
         #expect(failed().isEmpty, "\(RunAudit.checks(report, folder: folder))")
         try "one byte more".write(toFile: folder + "/bench.txt", atomically: true, encoding: .utf8)
         #expect(failed() == ["checksums"])
-        // Writing the report again does not vouch for what it did not write.
+        // Regenerating a report must not update the checksums of the files that it keeps.
         _ = try RunFiles.writeAgain(report, folder: folder)
         #expect(failed().isEmpty)
         try "one byte more".write(toFile: folder + "/run.prom", atomically: true, encoding: .utf8)
@@ -90,7 +90,7 @@ import Testing
         _ = try RunFiles.writeAgain(report, folder: folder)
         let unsigned = try #require(RunAudit.checks(report, folder: folder).first)
         #expect(unsigned.check == "checksums" && !unsigned.passed && !unsigned.voidsRun)
-        // What was due in the window of an open loop and what ended in it are not the same.
+        // In an open loop, the operations due in the window differ from those completed in it.
         report.scenarios[1].counts.ok += 7
         report.scenarios[0].operationsPerSecond *= 2
         report.scenarios[0].service?.quantiles.reverse()

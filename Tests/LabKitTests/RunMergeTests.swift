@@ -1,4 +1,4 @@
-// Several generators as one run: what must be as if one had measured everything, and what must be found out.
+// A merged run must look as if one generator had measured everything. Runs that don't belong together are detected.
 import Base
 import Testing
 
@@ -13,8 +13,8 @@ import Testing
     }
 
     /// - Parameters:
-    ///   - clock: by how much its clock is ahead, in milliseconds.
-    ///   - late: by how much it began after the others met, in seconds.
+    ///   - clock: how far the generator's clock is ahead, in milliseconds.
+    ///   - late: how long after the meeting the generator began, in seconds.
     private func part(_ latencies: LatencyHistogram, clock: Int64 = 0, late: Double = 0) -> RunReport {
         var report = ReportFixture.report()
         (report.failover, report.chaos, report.curve) = (nil, nil, nil)
@@ -117,7 +117,7 @@ import Testing
         #expect(trial.phases == nil)
         (trial.detectedSeconds, trial.electedSeconds) = (0.01, 0.015)
         #expect(trial.phases?.map(\.name) == ["detect", "elect", "commit and client"])
-        // Noticed after the answer was there.
+        // The commit was noticed only after the first answer.
         trial.committedSeconds = 0.024
         #expect(trial.phases?.last?.name == "commit and client")
         trial.committedSeconds = 0.018

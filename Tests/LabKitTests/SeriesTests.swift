@@ -1,5 +1,5 @@
-// The course of a run: intervals that are too short or too many become longer ones, and nothing is counted twice or
-// lost on the way to run.hlog, which another library reads.
+// Tests a run's time series. Intervals are merged if they are too short or too many. No operation is lost or counted
+// twice in run.hlog, which another library reads.
 import Foundation
 import Testing
 
@@ -23,7 +23,7 @@ import Testing
         #expect(joined.ok == 4 && abs(joined.seconds - 1.1) < 1e-9)
         #expect(joined.latencies?.count == 4)
         #expect(abs((joined.maximumSeconds ?? 0) - 0.009) < 1e-9)
-        // Of the merged values: a mean of both medians would be 5 ms.
+        // The median comes from the merged values; the mean of both medians would be 5 ms.
         #expect(abs((joined.p50Seconds ?? 0) - 0.001) < 0.00002)
     }
 

@@ -1,4 +1,4 @@
-// A window whose rate falls or rises is told from one that is only noisy.
+// The check distinguishes a falling or rising rate from one that is only noisy.
 import LabKit
 import Testing
 

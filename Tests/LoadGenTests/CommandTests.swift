@@ -1,4 +1,4 @@
-// The small commands around runs: what they say follows from what is stored and from the types that parse it.
+// Tests the commands `list`, `reproduce`, `verify` and `costs`.
 import ArgumentParser
 import Foundation
 import LabKit

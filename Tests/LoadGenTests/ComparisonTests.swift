@@ -1,4 +1,4 @@
-// What `LoadGen compare` makes of command lines, of its children's output and of what was measured.
+// Tests how `LoadGen compare` handles command lines, its children's output and the measurements.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -43,7 +43,7 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
         try command("commits", "main", "HEAD", "--rounds", "12").check()
     }
 
-    /// The child's command line is one that LoadGen takes.
+    /// LoadGen must accept the command line of every child.
     @Test(arguments: ComparisonKind.allCases) func everyMeasurementIsACommandOfLoadGen(kind: ComparisonKind) throws {
         for side in kind.sides(executable: "LoadGen") {
             for measurement in Measurement.all(for: kind) {

@@ -1,4 +1,4 @@
-// What a dead run left is removed by the next one; what a living run uses is not touched.
+// A new run removes the data of dead runs and leaves the data of live runs alone.
 import Base
 import Foundation
 import Testing
@@ -12,7 +12,7 @@ import Testing
         Set((try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? [])
     }
 
-    /// A run that ended without a word: its claim is there and nobody holds the lock.
+    /// Simulates a crashed run: its claim file exists, but no process holds the lock.
     private func abandon(_ name: String, keeps: Bool = false) throws {
         try FileManager.default.createDirectory(atPath: "\(parent)/\(name)/node1", withIntermediateDirectories: true)
         try Data("LoadGen's data\n1\n\(keeps ? "keep" : "")\n".utf8).write(
@@ -51,7 +51,7 @@ import Testing
         #expect(DataClaim.clear(parent).isEmpty && names() == ["early"])
     }
 
-    /// Where the kernel did not end a server with its parent, the next run does.
+    /// The next run kills servers that outlived their parent.
     @Test func serversOfADeadRunAreEnded() throws {
         defer { try? FileManager.default.removeItem(atPath: parent) }
         try abandon("dead")

@@ -1,4 +1,4 @@
-// The ledgers must see every lost, stale, foreign or doubled write, and must not cry wolf over unknown outcomes.
+// The ledgers must find every lost, stale, foreign or duplicate write, without false alarms for unknown outcomes.
 import LabKit
 import Records
 import Testing
@@ -87,7 +87,7 @@ import Testing
         let other = IngestCodec(
             seed: 3, partition: 2, recordBytes: 20, recordsPerBatch: 5, timestamp: 1_700_000_000_000)
         #expect(other.batch(in: batch[...]) == nil)
-        // Wherever it was stored.
+        // The batch number doesn't depend on the offset at which the batch was stored.
         #expect(codec.claimedNumber(in: batch[...]) == 77)
         #expect(other.claimedNumber(in: batch[...]) == nil)
         #expect(codec.claimedNumber(in: batch.prefix(70)) == nil)

@@ -1,5 +1,5 @@
-// The open loop against real sockets: planned writes keep their clock, failed ones go to the next node, and the hole
-// that an outage tears is measured.
+// Tests the open loop with real sockets: writes are timed from their due time, failed ones move to the next node, and
+// the gap of an outage is measured.
 import Base
 import LabKit
 import Synchronization
@@ -46,7 +46,7 @@ import Testing
         #expect(outcome.counts.ok >= 100)
     }
 
-    /// Nobody takes a write for 300 ms: the timeline shows it, and the writes that waited carry their waiting.
+    /// No server accepts writes for 300 ms. The timeline shows the gap, and response times include the wait.
     @Test func anOutageIsSeenAndWaitingCounts() throws {
         let outage = Outage()
         let servers = try (0..<2).map { _ in
@@ -86,7 +86,7 @@ import Testing
     }
 }
 
-/// A switch that tests flip while servers look at it.
+/// A flag that the test sets and the servers' threads read.
 private final class Outage: Sendable {
     private let flag = Atomic<Bool>(false)
 

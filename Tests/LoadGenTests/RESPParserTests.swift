@@ -1,4 +1,4 @@
-// Replies cut out of a byte stream at every possible place, and what is no reply.
+// Tests the parser with replies truncated at every byte, and with malformed input.
 import Testing
 
 @testable import LoadGen

@@ -1,4 +1,4 @@
-// What a run's figures are drawn from, and how stored runs get their pages again.
+// Tests the recording of time series and the regeneration of stored runs' pages.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -30,7 +30,7 @@ import Testing
             live.record(1_000_000)
         }
         recorder.begin("verify", nil)
-        // Too late: its scenario is over.
+        // This operation is not recorded, because its scenario has ended.
         live.add(ok: 1)
         report.series = recorder.stop()
         return report
@@ -49,13 +49,13 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: results) }
         func report(_ words: String...) throws { try ReportCommand.parse(words + ["--results", results]).write() }
         for name in ["a", "b"] {
-            // As a version that knew no other file left it.
+            // Write only run.json, as an older version did.
             let folder = "\(results)/runs/\(name)"
             try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
             try RunFiles.replace(folder + "/run.json", with: JSONReport.encode(run(name)))
         }
         try report()
-        // What only the run itself could know, and what it may be about to replace.
+        // These files must stay: they may hold data that only the run had, and the run may be about to replace them.
         let kept = ["run.json", "run.prom"].map { "\(results)/runs/a/\($0)" }
         for file in kept {
             let text = try String(contentsOfFile: file, encoding: .utf8)

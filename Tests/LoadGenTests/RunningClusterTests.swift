@@ -1,4 +1,4 @@
-// What LoadGen knows of a cluster that lives on, without one: names, sums and texts.
+// Unit tests for using an external cluster: leader lookup, cleanup of a run's topics and keys, and live metrics.
 import Foundation
 import LabKit
 import Testing

@@ -1,4 +1,4 @@
-// Suites that are several command lines: each must be one that LoadGen takes, and options are for all of them.
+// Some suites expand to several command lines. LoadGen must accept each one, and options apply to all of them.
 import ArgumentParser
 import Testing
 

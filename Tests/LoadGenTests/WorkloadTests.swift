@@ -91,7 +91,7 @@ import Testing
         #expect(Suite.insertRoom(plan, seconds: 1e6, threads: 2) <= (KeyValueRateLoad.firstKey - plan.keys) / 2)
     }
 
-    /// The first that fails ends the others, and its words are told.
+    /// The first generator that fails stops the others, and the error includes its output.
     @Test func aFailedGeneratorEndsTheOthers() throws {
         let log = FileManager.default.temporaryDirectory.appendingPathComponent("generators-\(UUID())").path
         defer { for number in 0..<2 { try? FileManager.default.removeItem(atPath: log + "\(number)") } }
@@ -163,7 +163,7 @@ import Testing
         #expect(try run(server, KeyValueMix(read: 50, modify: 50)).workload.findings.lost > 0)
     }
 
-    /// The server takes longer for an answer than there is between two operations of its few clients.
+    /// The server is too slow for the offered rate, so due operations wait for a free client.
     @Test func whatIsDueWaitsWithItsClockRunning() throws {
         let server = try FakeRESPServer { command, number in
             if number > 40 { MonotonicClock.sleep(seconds: 0.02) }

@@ -4,7 +4,7 @@ internal import Glibc
 
 /// Runs helper programs of the system.
 public enum CommandCapture {
-    /// What a command left behind.
+    /// The result of a command.
     public struct Output: Hashable, Sendable {
         /// Exit status, or 128 + signal.
         public var status: Int32

@@ -6,15 +6,19 @@ internal import Glibc
 
 /// Times of `write 4 KiB + fdatasync`, appended to one file, one after the other.
 public struct DiskFloor: Codable, Hashable, Sendable {
+    /// The number of writes that were timed.
     public var writes: Int
-    /// The fastest of them. On a busy machine the percentiles hold waiting for a processor as well; this one is the
-    /// disk.
+    /// The fastest write. It shows the disk alone; on a busy machine the percentiles include waits for a CPU.
     public var minimumSeconds: Double
+    /// The median write time.
     public var p50Seconds: Double
+    /// The 99th percentile of the write times.
     public var p99Seconds: Double
 
+    /// The size of each write.
     public static let writeBytes = 4096
 
+    /// Creates a floor from measured times.
     public init(writes: Int, minimumSeconds: Double, p50Seconds: Double, p99Seconds: Double) {
         self.writes = writes
         self.minimumSeconds = minimumSeconds
@@ -22,8 +26,7 @@ public struct DiskFloor: Codable, Hashable, Sendable {
         self.p99Seconds = p99Seconds
     }
 
-    /// Probes `folder` with a file that is removed again.
-    /// - Parameter writes: how many; 200 take about 30 ms on a fast disk.
+    /// Times `writes` writes to a temporary file in `folder`. On a fast disk, 200 take about 30 ms.
     public static func probe(folder: String, writes: Int = 200) throws(LabError) -> DiskFloor {
         precondition(writes > 0, "a probe needs at least one write")
         let path = folder + "/fdatasync-probe.tmp"
@@ -52,7 +55,7 @@ public struct DiskFloor: Codable, Hashable, Sendable {
     private static let pieceBytes = 512 << 10
     private static let transfers = 3
 
-    /// Writes a gibibyte in large pieces into a reserved file and syncs it, three times: the floor of a bulk transfer.
+    /// Measures the bulk transfer rate: writes 1 GiB in large chunks to a preallocated file and syncs it, three times.
     /// - Returns: bytes per second, the median.
     public static func transferRate(folder: String) throws(LabError) -> Double {
         let path = folder + "/transfer-probe.tmp"

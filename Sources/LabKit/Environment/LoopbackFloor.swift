@@ -7,7 +7,7 @@ internal import Glibc
 public struct LoopbackFloor: Codable, Hashable, Sendable {
     /// The median.
     public var p50Seconds: Double
-    /// One of a hundred takes longer.
+    /// The 99th percentile.
     public var p99Seconds: Double
 
     /// Makes `count` round trips, or as many as fit into half a second.

@@ -1,5 +1,5 @@
-// What the machine itself needs to wake a thread, to answer over loopback and to copy memory. A reader holds the
-// results of a run against these; they judge nothing. The floor of the disk is DiskFloor.
+// The time that the machine needs to wake a thread, answer over loopback and copy memory. Readers can compare a run's
+// results with these floors; the verdict doesn't use them. For the disk, see DiskFloor.
 import Base
 internal import Glibc
 
@@ -12,13 +12,12 @@ public struct MachineFloors: Codable, Hashable, Sendable {
     /// How fast one thread copies a large buffer.
     public var memcpyBytesPerSecond: Double?
 
-    /// Measures all three.
-    /// - Parameter sleeps: of a millisecond each, for the timer.
+    /// Measures all three floors. The timer probe sleeps `sleeps` times for a millisecond.
     public static func probe(sleeps: Int = 200) -> MachineFloors {
         MachineFloors(timer: .probe(count: sleeps), loopback: .probe(), memcpyBytesPerSecond: copyRate())
     }
 
-    /// The name of each floor and its figures, for people.
+    /// The name and the formatted figures of each floor.
     public var facts: [(name: String, text: String)] {
         func times(_ p50: Double?, _ p99: Double?) -> String {
             "p50 \(NumberText.milliseconds(p50)) p99 \(NumberText.milliseconds(p99)) ms"

@@ -1,17 +1,16 @@
-// What else happened on the machine while a run measured: other programs, other guests of the same host, pressure on
-// memory, a processor that changes its speed. Read between the measurements, never during one. Other programs are seen
-// by the time that they compute, not by what they do to the disk.
+// Records noise during a run: other programs, other guests of the host, memory pressure and changes of CPU speed.
+// Counters are read between measurements, never during one. Only the CPU time of other programs is seen, not their I/O.
 import Base
 internal import Foundation
 internal import Glibc
 
-/// Counters of the machine, as they grow.
+/// Cumulative counters of the machine.
 struct MachineCounters: Hashable, Sendable {
     /// In seconds, over all processors.
     var userSeconds = 0.0
     var stolenSeconds = 0.0
     var allSeconds = 0.0
-    /// During which some process waited for memory.
+    /// The time during which at least one process waited for memory.
     var memoryStallSeconds = 0.0
 
     static func read() -> MachineCounters {
@@ -25,7 +24,7 @@ struct MachineCounters: Hashable, Sendable {
 
     init() {}
 
-    /// From the texts of /proc/stat and /proc/pressure/memory; what is not there counts as nothing.
+    /// Parses /proc/stat and /proc/pressure/memory. Missing values count as zero.
     init(stat: String, memoryPressure: String, ticksPerSecond: Double) {
         // user, nice, system, idle, iowait, irq, softirq, steal; guests are in `user` already.
         let times = stat.prefix { $0 != "\n" }.split(separator: " ").dropFirst().prefix(8).map { Double($0) ?? 0 }
@@ -43,16 +42,16 @@ struct MachineCounters: Hashable, Sendable {
 
 /// Noise around the measurements of one run.
 public struct NoiseLog: Sendable {
-    /// The time since the previous measurement, with what disturbed it. Shares of the whole machine but for memory.
+    /// The noise since the previous measurement.
     struct Interval: Hashable, Sendable {
         var name: String
-        /// Of the processors, computing for programs that are not this run's.
+        /// The share of all CPU time that programs outside this run used.
         var otherLoad = 0.0
-        /// Of the processors, given to other guests of the same host.
+        /// The share of all CPU time that went to other guests of the host.
         var steal = 0.0
-        /// Of the time, with processes that waited for memory.
+        /// The share of elapsed time in which a process waited for memory.
         var memoryStall = 0.0
-        /// Of a fixed piece of work, the fastest of many.
+        /// The fastest of many repetitions of a fixed computation.
         var canarySeconds = 0.0
     }
 
@@ -73,7 +72,7 @@ public struct NoiseLog: Sendable {
     private static let canary = Rule(
         check: "steady_processor", flagged: 0.05, voiding: 0.25, what: "between the fastest and the slowest processor")
 
-    /// Shorter times hold too few of the kernel's ticks: they count with the next measurement.
+    /// A shorter interval has too few kernel ticks, so it is merged into the next one.
     private static let secondsMin = 0.5
     private static let canaryRepetitions = 24
     private static let canarySteps = 20_000
@@ -84,8 +83,8 @@ public struct NoiseLog: Sendable {
     private var readAt: UInt64
     private var sink: UInt64 = 1
 
-    /// Begins to watch.
-    /// - Parameter processes: this run's living children; itself and children that have ended are counted in any case.
+    /// Starts recording noise.
+    /// - Parameter processes: the run's live children. This process and its exited children always count as its own.
     public init(processes: [Int32] = []) {
         counters = .read()
         ownSeconds = Self.userSeconds(of: processes)
@@ -93,7 +92,7 @@ public struct NoiseLog: Sendable {
         intervals.append(Interval(name: "the start", canarySeconds: measureCanary()))
     }
 
-    /// A measurement has ended. Takes some milliseconds.
+    /// Records the end of a measurement. The call takes a few milliseconds.
     public mutating func mark(_ name: String, processes: [Int32]) {
         let now = MonotonicClock.now()
         let seconds = MonotonicClock.seconds(from: readAt, to: now)
@@ -115,9 +114,9 @@ public struct NoiseLog: Sendable {
             memoryStall: max(0, new.memoryStallSeconds - old.memoryStallSeconds) / max(seconds, 1e-9))
     }
 
-    /// What of it the reader of a result must know.
-    /// - Parameter knowsServers: false when servers on this machine may be nobody's children: their work would count as
-    ///   another program's.
+    /// Returns one check for each kind of noise.
+    /// - Parameter knowsServers: false if local servers may not be children of this run. Their CPU time would look like
+    ///   another program's, so that check is omitted.
     public func checks(knowsServers: Bool) -> [Check] {
         guard intervals.count > 1 else { return [] }
         var checks = knowsServers ? [worst(Self.otherLoad, \.otherLoad)] : []
@@ -160,7 +159,7 @@ public struct NoiseLog: Sendable {
         return total
     }
 
-    /// The same work each time: what differs is the processor.
+    /// Times a fixed computation, so that any difference comes from the CPU.
     private mutating func measureCanary() -> Double {
         var fastest = UInt64.max
         for _ in 0..<Self.canaryRepetitions {

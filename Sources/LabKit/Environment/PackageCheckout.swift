@@ -4,7 +4,7 @@ internal import Foundation
 
 /// A checkout of the package, found from one of its build products.
 public struct PackageCheckout: Hashable, Sendable {
-    /// Absolute.
+    /// The absolute path of the package.
     public var folder: String
 
     static let levelsMax = 12

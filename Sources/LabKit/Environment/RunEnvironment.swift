@@ -3,27 +3,36 @@
 internal import Foundation
 internal import Glibc
 
-/// The surroundings of one run.
+/// The machine, toolchain and commit of one run.
 public struct RunEnvironment: Codable, Hashable, Sendable {
+    /// The host name.
     public var host: String
+    /// The kernel release.
     public var kernel: String
+    /// The CPU's model name.
     public var cpu: String
+    /// The number of online processors.
     public var vcpus: Int
+    /// The size of physical memory.
     public var memoryBytes: UInt64
-    /// `kvm`, `none`, …; from the CPU's flags and the machine's product name.
+    /// The system vendor of a virtual machine (`yes` if it has no name), or `none` without the CPU's hypervisor flag.
     public var hypervisor: String
-    /// Of the folder that holds the nodes' data.
+    /// The type of the file system that holds the nodes' data.
     public var fileSystem: String
+    /// The mount options of the data's file system.
     public var mountOptions: String
+    /// The version that `swift --version` reports.
     public var swift: String
     /// `release` or `debug`: how this very program was built.
     public var build: String
     /// Full hash, or "unknown" outside a checkout.
     public var commit: String
+    /// The git branch, or "unknown" outside a checkout.
     public var branch: String
     /// True when the checkout differed from its commit.
     public var dirty: Bool
 
+    /// The value of a field that could not be determined.
     public static let unknown = "unknown"
 
     /// True when this program was compiled without optimization: its numbers mean nothing.
@@ -35,7 +44,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
         #endif
     }
 
-    /// Asks the machine; starts `git` and `swift` as short-lived processes.
+    /// Inspects the machine. Starts `git` and `swift` as short-lived processes.
     /// - Parameters:
     ///   - dataFolder: an existing folder on the file system that will hold the data.
     ///   - checkout: the package's folder, when the program stands in one.
@@ -55,7 +64,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
             branch: git?.branch ?? unknown, dirty: git?.dirty ?? false)
     }
 
-    /// The first seven digits, for names.
+    /// The first seven digits of the commit, for use in names.
     public var shortCommit: String {
         commit == RunEnvironment.unknown ? "nocommit" : String(commit.prefix(7))
     }

@@ -1,12 +1,12 @@
-// How late this machine wakes a thread that did nothing but sleep: no latency below it, and no tail, can be told from
-// the machine's own.
+// Measures how late this machine wakes a sleeping thread. Latencies and tails below this floor can't be told apart from
+// the machine's own delay.
 import Base
 
 /// How long after its time a sleeping thread wakes.
 public struct TimerFloor: Codable, Hashable, Sendable {
     /// The median.
     public var p50Seconds: Double
-    /// One of a hundred is later.
+    /// The 99th percentile.
     public var p99Seconds: Double
 
     /// Sleeps `count` times for a millisecond.

@@ -1,30 +1,35 @@
-// When writes were acknowledged, and the hole that a fault tore into that. The gap is what clients see: not an election
-// time out of a log, but the longest stretch in which nobody got an answer.
+// Finds the gap that a fault causes in the acknowledgements of writes. The gap is the longest time in which no client
+// got an answer, not an election time from a log.
 import Base
 
 /// Completion times of acknowledged writes, from any number of workers, in nanoseconds of MonotonicClock.
 public struct AcknowledgementTimeline: Sendable {
-    /// Rising.
+    /// The completion times, in ascending order.
     public let times: [UInt64]
 
+    /// Creates a timeline from times in any order.
     public init(_ times: some Sequence<UInt64>) {
         self.times = times.sorted()
     }
 
     /// A stretch without any acknowledgement.
     public struct Gap: Hashable, Sendable {
+        /// The start of the gap, in nanoseconds.
         public var start: UInt64
+        /// The end of the gap, in nanoseconds.
         public var end: UInt64
         /// True when nothing was acknowledged any more before the observation ended: the real gap is at least this
         /// long.
         public var isCensored: Bool
 
+        /// Creates a gap between two times of the monotonic clock.
         public init(start: UInt64, end: UInt64, isCensored: Bool) {
             self.start = start
             self.end = end
             self.isCensored = isCensored
         }
 
+        /// The length of the gap.
         public var seconds: Double { MonotonicClock.seconds(from: start, to: end) }
     }
 
@@ -68,7 +73,7 @@ public struct AcknowledgementTimeline: Sendable {
         return longest
     }
 
-    /// Acknowledgements in `range`.
+    /// Counts the acknowledgements in `range`.
     public func count(in range: Range<UInt64>) -> Int {
         firstIndex(atOrAfter: range.upperBound) - firstIndex(atOrAfter: range.lowerBound)
     }

@@ -1,32 +1,40 @@
-// The SVG elements that the figures of reports are made of. Colours are classes of ``FigureStyle``, so that a page and
-// a file of its own look the same, by day and by night. Nothing in a drawing refers to anything outside of it.
+// The SVG elements of report figures. Colours are CSS classes of `FigureStyle`, so a figure looks the same in a page
+// and in a standalone file, in light and dark mode. A drawing has no external references.
 
 /// One drawing, under construction. Later elements cover earlier ones.
 public struct Drawing: Hashable, Sendable {
+    /// A position in SVG units, measured from the top left corner.
     public typealias Point = (x: Double, y: Double)
 
+    /// The horizontal alignment of a text.
     public enum Anchor: String, Sendable {
+        /// The start, the middle or the end of the text lies at the given point.
         case start, middle, end
     }
 
+    /// The width in SVG units.
     public let width: Double
+    /// The height in SVG units.
     public let height: Double
-    /// For people who can't see it.
+    /// The description for screen readers.
     public let label: String
+    /// The SVG elements added so far.
     public private(set) var content = ""
 
+    /// Creates an empty drawing.
     public init(width: Double, height: Double, label: String) {
         self.width = width
         self.height = height
         self.label = label
     }
 
+    /// Adds a straight line with the CSS classes in `style`.
     public mutating func line(_ style: String, _ from: Point, _ to: Point) {
         content += "<line class=\"\(style)\" x1=\"\(number(from.x))\" y1=\"\(number(from.y))\" "
         content += "x2=\"\(number(to.x))\" y2=\"\(number(to.y))\"/>"
     }
 
-    /// - Parameter title: shown when a pointer rests on it.
+    /// Adds a rectangle between two corners, with `title` as its tooltip.
     public mutating func rectangle(_ style: String, _ corner: Point, _ opposite: Point, title: String? = nil) {
         let (left, top) = (min(corner.x, opposite.x), min(corner.y, opposite.y))
         content += "<rect class=\"\(style)\" x=\"\(number(left))\" y=\"\(number(top))\" "
@@ -34,6 +42,7 @@ public struct Drawing: Hashable, Sendable {
         content += title.map { "><title>\(Page.escaped($0))</title></rect>" } ?? "/>"
     }
 
+    /// Adds a circle, with `title` as its tooltip.
     public mutating func dot(_ style: String, _ at: Point, radius: Double = 3, title: String? = nil) {
         content += "<circle class=\"\(style)\" cx=\"\(number(at.x))\" cy=\"\(number(at.y))\" r=\"\(number(radius))\""
         content += title.map { "><title>\(Page.escaped($0))</title></circle>" } ?? "/>"
@@ -49,7 +58,7 @@ public struct Drawing: Hashable, Sendable {
         }
     }
 
-    /// The surface between a line and `base`.
+    /// Fills the area between a line and the y coordinate `base`.
     public mutating func area(_ style: String, _ points: [Point], base: Double) {
         guard let first = points.first, let last = points.last else { return }
         let line = points.map { "\(number($0.x)) \(number($0.y))" }.joined(separator: "L")
@@ -66,6 +75,7 @@ public struct Drawing: Hashable, Sendable {
         path(style, parts.joined())
     }
 
+    /// Adds plain text, escaping it for XML.
     public mutating func text(_ style: String, _ text: String, _ at: Point, _ anchor: Anchor = .start) {
         content += "<text class=\"\(style)\" x=\"\(number(at.x))\" y=\"\(number(at.y))\" "
         content += "text-anchor=\"\(anchor.rawValue)\">\(Page.escaped(text))</text>"
@@ -81,13 +91,13 @@ public struct Drawing: Hashable, Sendable {
         return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
     }
 
-    /// For a page that has ``Page``'s style.
+    /// The SVG element to embed in a page that has the style sheet of ``Page``.
     public var inline: String {
         "<svg viewBox=\"0 0 \(number(width)) \(number(height))\" role=\"img\" "
             + "aria-label=\"\(Page.escaped(label))\">\(content)</svg>"
     }
 
-    /// A file of its own, as a README shows it.
+    /// The drawing as a standalone SVG file, for example for a README.
     public var file: String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 \(number(width)) \(number(height))\" "
             + "width=\"\(number(width))\" height=\"\(number(height))\" role=\"img\" "

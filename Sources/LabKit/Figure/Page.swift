@@ -1,9 +1,9 @@
-// The frame of every page that LoadGen writes: one file, no script, nothing loaded from elsewhere, light or dark as the
-// reader's system is, one column on a phone and on paper as wide as it is.
+// The frame of every page that LoadGen writes: one file without scripts or external resources. It follows the system's
+// light or dark mode and adapts to the width of a phone or of paper.
 
-/// Colours and lines of figures, for pages and for files of their own.
+/// The colours and line styles of figures, for pages and standalone files.
 public enum FigureStyle {
-    /// Okabe and Ito's colours, which people who see fewer colours tell apart as well; lighter ones at night.
+    /// Okabe and Ito's palette, which colour-blind readers can distinguish. Dark mode uses lighter shades.
     static let colours = """
 
         :root { color-scheme: light dark; --paper: #fff; --ink: #1b1f24; --faint: #59636e; --rule: #d8dee4;
@@ -42,15 +42,13 @@ public enum FigureStyle {
         }.joined()
         + (1...5).map { "svg .h\($0) { opacity: \([0.1, 0.22, 0.38, 0.56, 0.8][$0 - 1]); }\n" }.joined()
 
-    /// Of a file of its own.
+    /// The style sheet of a standalone file.
     static let file = colours + marks
 }
 
 /// HTML around figures and tables.
 public enum Page {
-    /// - Parameters:
-    ///   - title: plain text.
-    ///   - body: HTML.
+    /// Returns a complete page with the plain text `title` and the HTML `body`.
     public static func html(title: String, body: String) -> String {
         """
         <!doctype html>
@@ -63,7 +61,7 @@ public enum Page {
         """
     }
 
-    /// Text as HTML and XML want it, in attributes too.
+    /// Escapes text for HTML and XML, including attribute values.
     public static func escaped(_ text: String) -> String {
         text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
             .replacing("\"", with: "&quot;")
@@ -71,14 +69,16 @@ public enum Page {
 
     /// A column of a table.
     public struct Column: Sendable {
+        /// The heading, as plain text.
         public var head: String
-        /// In the place of the head: the axis of a column of drawings.
+        /// The axis that replaces the heading in a column of drawings.
         public var axis: Drawing?
-        /// Words stand left, numbers right.
+        /// Whether the column is aligned left, as text, instead of right, as numbers.
         public var isText: Bool
-        /// Left out where there is no room for all.
+        /// Whether narrow screens hide the column.
         public var isExtra: Bool
 
+        /// Creates a column with a heading.
         public init(_ head: String, isText: Bool = false, isExtra: Bool = false) {
             self.head = head
             self.isText = isText
@@ -97,7 +97,7 @@ public enum Page {
         }
     }
 
-    /// - Parameter rows: cells in HTML, one for each column.
+    /// Returns an HTML table. Each row holds one HTML cell per column.
     public static func table(_ columns: [Column], _ rows: [[String]]) -> String {
         var text = "<div class=\"wide\"><table>\n<tr>"
         text += columns.map { "<th\($0.style)>\($0.axis?.inline ?? escaped($0.head))</th>" }.joined() + "</tr>\n"

@@ -1,32 +1,38 @@
-// From values to places on paper: linear and logarithmic axes with ticks at numbers that people use.
+// Maps values to coordinates: linear and logarithmic axes with ticks at round numbers.
 internal import Foundation
 
 /// One axis of a figure.
 public struct Scale: Hashable, Sendable {
+    /// How an axis spaces its values.
     public enum Kind: Hashable, Sendable {
+        /// Equal distances mean equal differences (linear) or equal ratios (logarithmic).
         case linear, logarithmic
     }
 
-    /// What the numbers at the ticks are.
+    /// The format of tick labels.
     public enum Unit: Hashable, Sendable {
-        /// 2 k, 1.5 M.
+        /// A count, such as 2 k or 1.5 M.
         case count
         /// Seconds as µs, ms or s, whichever reads best.
         case duration
-        /// Seconds as they are.
+        /// Seconds without a unit suffix.
         case seconds
-        /// 0.5, 2.
+        /// A plain number, such as 0.5 or 2.
         case ratio
     }
 
+    /// Whether the axis is linear or logarithmic.
     public let kind: Kind
+    /// The smallest value of the domain.
     public let low: Double
+    /// The largest value of the domain.
     public let high: Double
-    /// Where `low` and `high` stand, in the figure's units; `to` may be less than `from`.
+    /// The coordinate of `low`, in the figure's units.
     public let from: Double
+    /// The coordinate of `high`. It may be less than `from`.
     public let to: Double
 
-    /// - Parameter values: the domain, in any order. One that is empty, not finite, or without a logarithm is mended.
+    /// Creates an axis for the domain `values`. A domain that is empty, not finite, or has no logarithm is adjusted.
     public init(_ kind: Kind, _ values: ClosedRange<Double>, from: Double, to: Double) {
         self.kind = kind
         self.from = from
@@ -51,7 +57,7 @@ public struct Scale: Hashable, Sendable {
         return Scale(.linear, 0...((top / step).rounded(.up) * step), from: from, to: to)
     }
 
-    /// The place of a value; one outside of the domain stands at its end.
+    /// Returns the coordinate of a value, clamped to the domain.
     public func place(_ value: Double) -> Double {
         guard value.isFinite else { return value > 0 ? to : from }
         let inside = min(max(value, low), high)
@@ -92,7 +98,7 @@ public struct Scale: Hashable, Sendable {
         return power * ([1, 2, 5].first { $0 * power >= step * (1 - 1e-9) } ?? 10)
     }
 
-    /// The number at a tick.
+    /// Formats the label of a tick.
     public static func label(_ value: Double, _ unit: Unit) -> String {
         switch unit {
         case .seconds, .ratio: return short(value)
@@ -107,7 +113,7 @@ public struct Scale: Hashable, Sendable {
         }
     }
 
-    /// At most three digits that count, without zeros at the end.
+    /// At most three significant digits, without trailing zeros.
     private static func short(_ value: Double) -> String {
         let size = abs(value)
         let text = NumberText.fixed(value, size >= 100 ? 0 : size >= 10 ? 1 : size >= 1 ? 2 : size >= 0.1 ? 3 : 4)

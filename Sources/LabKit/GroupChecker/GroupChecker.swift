@@ -1,21 +1,24 @@
-// Decides whether what the members of a consumer group wrote down could have come from a group that gives each
-// partition to one member at a time and never loses a committed offset. Every member speaks for itself, by the clock
-// that all processes of one machine share; nothing here asks the cluster.
+// Checks the logs of a consumer group's members for two rules: a partition has one owner at a time, and no committed
+// offset is lost. Each member writes its own log, using the machine's shared clock. The checker never asks the cluster.
 
 /// Something that a member of a consumer group did or saw. Times are nanoseconds of one clock.
 public struct GroupEvent: Hashable, Sendable {
+    /// The kinds of events that a member logs.
     public enum Kind: Hashable, Sendable {
-        /// At this moment the member takes these partitions for its own; written again and again.
+        /// The member believes that it owns these partitions. It logs this periodically.
         case owns([UInt32])
-        /// It was given a record to process.
+        /// The member received a record to process.
         case reads(partition: UInt32, offset: UInt64)
-        /// The group has acknowledged that it goes on at this offset; `since` is when the commit was sent.
+        /// The group acknowledged the commit of this offset; `since` is when the commit was sent.
         case committed(partition: UInt32, offset: UInt64, since: UInt64)
     }
 
+    /// When the event happened, in nanoseconds.
     public var time: UInt64
+    /// What the member did or saw.
     public var kind: Kind
 
+    /// Creates an event at `time`, in nanoseconds.
     public init(time: UInt64, kind: Kind) {
         self.time = time
         self.kind = kind
@@ -30,7 +33,7 @@ public struct GroupEvent: Hashable, Sendable {
         }
     }
 
-    /// Reads a line; nil for others, such as the last one of a member that was killed.
+    /// Parses a log line. Fails for a malformed one, such as the last line of a member that was killed.
     public init?(line: some StringProtocol) {
         let words = line.split(separator: " ", omittingEmptySubsequences: false)
         guard words.count >= 3, let time = UInt64(words[1]) else { return nil }
@@ -73,10 +76,11 @@ public struct GroupChecker: Sendable {
     private var reads: [UInt32: [(time: UInt64, offset: UInt64, member: String)]] = [:]
     private var commits: [UInt32: [Commit]] = [:]
 
-    /// - Parameter claimGap: nanoseconds; several times what lies between two `owns` of a member.
+    /// Creates a checker without any logs.
+    /// - Parameter claimGap: nanoseconds; several times the interval between two `owns` events of a member.
     public init(claimGap: UInt64 = 50_000_000) { self.claimGap = claimGap }
 
-    /// How much there was to judge.
+    /// The numbers of claims, reads and commits in the logs.
     public var counts: (claims: Int, reads: Int, commits: Int) {
         (
             claims.values.reduce(0) { $0 + $1.count }, reads.values.reduce(0) { $0 + $1.count },
@@ -116,7 +120,7 @@ public struct GroupChecker: Sendable {
         for (partition, claim) in open { claims[partition, default: []].append(claim) }
     }
 
-    /// What can't be; empty when all is well.
+    /// A description of each violation; empty if the logs are consistent.
     public var violations: [String] {
         claims.keys.sorted().flatMap { sharedTimes(of: $0) } + commits.keys.sorted().flatMap { lostOffsets(of: $0) }
     }
@@ -136,7 +140,7 @@ public struct GroupChecker: Sendable {
         return found
     }
 
-    /// Whatever begins after a commit was acknowledged must know of it: later commits, and records that are given out.
+    /// Once a commit is acknowledged, later commits and delivered records must not have a lower offset.
     private func lostOffsets(of partition: UInt32) -> [String] {
         let acknowledged = (commits[partition] ?? []).sorted { $0.time < $1.time }
         var highest: [UInt64] = []

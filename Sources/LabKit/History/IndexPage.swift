@@ -5,11 +5,12 @@
 public enum IndexPage {
     /// Further runs are in history.ndjson.
     private static let rowsMax = 500
-    /// Runs in a trend.
+    /// The maximum number of runs in a trend figure.
     private static let trendMax = 200
     /// Older changes are in `LoadGen trend`.
     private static let changesMax = 50
 
+    /// Returns the HTML page for `entries`, which are ordered oldest first.
     public static func render(_ entries: [HistoryEntry]) -> String {
         var text =
             "<h1>Runs</h1>\n<p>\(entries.count) runs on record, \(entries.count(where: \.isValid)) of them valid. "

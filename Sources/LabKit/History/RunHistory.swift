@@ -1,40 +1,47 @@
-// All runs of a results folder: history.ndjson, one line a run, only ever appended to; and what is made from it,
-// history.om for a Prometheus that was not there. A line is also what change-point tools (Nyrkiö, Apache Otava) take:
-// `timestamp`, `metrics`, `attributes`.
+// The history of a results folder. history.ndjson is append-only, with one line per run; history.om is derived from it
+// to backfill Prometheus. A line has the fields that change-point tools (Nyrkiö, Apache Otava) expect: `timestamp`,
+// `metrics`, `attributes`.
 internal import Foundation
 internal import Glibc
 internal import Telemetry
 
 /// One line of history.ndjson.
 public struct HistoryEntry: Codable, Hashable, Sendable {
+    /// One measured value of a run.
     public struct Metric: Codable, Hashable, Sendable {
         /// `<scenario>.<measure>`: `kv_write.rate`, `kv_write.service_p99`, `failover.gap_max`.
         public var name: String
+        /// The unit: `ops/s` or `s`.
         public var unit: String
+        /// The measured value, in `unit`.
         public var value: Double
     }
 
     /// Seconds since 1970 at the start of the run.
     public var timestamp: Int64
+    /// The identifier of the run.
     public var run: String
     /// The verdict: `valid`, `not valid`, `aborted`, …
     public var verdict: String
+    /// The rates, latency quantiles and failover gaps of the run.
     public var metrics: [Metric]
     /// `git_commit`, `branch`, `suite` and the identity labels of run.prom.
     public var attributes: [String: String]
-    /// What else the run was asked for: its command's options, `--fault=kill`, in the order of their names, without
-    /// seed, name and folder. Nil in lines of before.
+    /// The sorted command-line options, such as `--fault=kill`, except seed, name, results and progress. Nil in lines
+    /// from older versions.
     public var options: [String]?
 
+    /// Whether the verdict is `valid`.
     public var isValid: Bool { verdict == "valid" }
 
+    /// Summarizes a report.
     public init(_ report: RunReport) {
         timestamp = (WallTime(iso8601: report.started)?.milliseconds ?? 0) / 1000
         run = report.run
         verdict = RunPage.word(report)
         attributes = Dictionary(report.identity.labels.map { ($0.name, $0.value) }) { first, _ in first }
         attributes["suite"] = report.suite
-        // What was measured: servers that were there before are not of LoadGen's commit.
+        // Record the commit under test: external servers may be built from a different commit than LoadGen.
         attributes["git_commit"] = report.servers?.commit ?? report.environment.commit
         attributes["branch"] = report.servers == nil ? report.environment.branch : nil
         options = Self.options(of: report)
@@ -69,19 +76,22 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
 
     static let quantiles: [(Double, String)] = [(0.5, "p50"), (0.99, "p99"), (0.999, "p999"), (1, "max")]
 
+    /// Returns the value of the named metric, or nil if the run doesn't have it.
     public func value(_ name: String) -> Double? { metrics.first { $0.name == name }?.value }
 }
 
 /// The history of one results folder.
 public enum RunHistory {
-    /// Of older runs nothing is read.
+    /// The maximum number of lines to read. Older lines are ignored.
     public static let entriesMax = 5000
     private static let bytesMax = 64 << 20
 
     private static func path(_ results: String) -> String { results + "/history.ndjson" }
 
-    /// The newest runs, oldest first. Of a run with several lines the last one counts: a report made while it went on
-    /// wrote the others. Lines that can't be read are left out: another version may have written them.
+    /// Reads the most recent runs, oldest first.
+    ///
+    /// If a run has several lines, the last one counts; the others come from reports made during the run. Unreadable
+    /// lines are skipped, because another version may have written them.
     public static func read(results: String) -> [HistoryEntry] {
         guard let file = FileHandle(forReadingAtPath: path(results)) else { return [] }
         defer { try? file.close() }
@@ -111,8 +121,8 @@ public enum RunHistory {
         guard write(file, bytes, bytes.count) == bytes.count else { throw LabError("write", path, errno: errno) }
     }
 
-    /// history.om: a sample of each measure for each valid run. A new run adds samples, never series: what belongs to
-    /// one run only is no label.
+    /// Renders history.om, with one sample per measure and valid run. Values unique to a run are not labels, so a new
+    /// run adds samples instead of series.
     public static func openMetrics(_ entries: [HistoryEntry]) -> String {
         var text = OpenMetricsText()
         let rate = "loadgen_throughput_operations_per_second"
@@ -132,7 +142,7 @@ public enum RunHistory {
         return text.text
     }
 
-    /// - Parameter labels: of a measure; nil when it belongs to another family.
+    /// - Parameter labels: returns a measure's labels, or nil if the measure belongs to another family.
     private static func add(
         _ entries: [HistoryEntry], _ name: String, _ text: inout OpenMetricsText,
         labels: (String) -> [OpenMetricsText.Label]?

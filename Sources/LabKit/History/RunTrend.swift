@@ -1,18 +1,20 @@
-// What changed from run to run: change points in the history of a results folder. Runs are compared only with runs of
-// the same suite, options, switches and host; runs that are not valid are left out.
+// Finds change points in the history of a results folder. A run is compared only with runs of the same suite, options,
+// server configuration and host. Invalid runs are ignored.
 
-/// A measure that took another level, and the run with which it did.
+/// A shift in the level of a metric, and the run in which it appeared.
 public struct TrendChange: Hashable, Sendable {
-    /// `kv_write.rate`
+    /// The metric's name, such as `kv_write.rate`.
     public var metric: String
+    /// The metric's unit: `ops/s` or `s`.
     public var unit: String
+    /// The position of the change and the levels before and after it.
     public var point: ChangePoint
     /// The first run of the new level.
     public var entry: HistoryEntry
-    /// Of the last run of the old level.
+    /// The commit of the last run at the old level.
     public var commitBefore: String
 
-    /// More operations, or less time.
+    /// Whether a rate rose or a time fell.
     public var isBetter: Bool { (point.ratio > 1) == (unit == "ops/s") }
 
     private func text(_ value: Double) -> String {
@@ -26,7 +28,7 @@ public struct TrendChange: Hashable, Sendable {
 
     static let columns = ["since", "measure", "configuration", "before", "after", "change", "commits"]
 
-    /// For ``columns``.
+    /// The change as a table row, with one cell for each of `columns`.
     public var cells: [String] {
         let percent = NumberText.fixed((point.ratio - 1) * 100, 0)
         return [
@@ -41,8 +43,9 @@ public enum RunTrend {
     /// Older runs of a series are not looked at.
     static let runsMax = 200
 
-    /// All changes, the newest first.
-    /// - Parameter metric: only measures whose name holds this; nil for rates, 99th percentiles and the longest gap.
+    /// Returns all changes, newest first.
+    ///
+    /// `metric` selects the measures whose name contains it. Nil selects rates, 99th percentiles and the longest gap.
     public static func changes(_ entries: [HistoryEntry], metric: String? = nil) -> [TrendChange] {
         let series = Dictionary(grouping: entries.filter(\.isValid), by: \.series).values
         let found = series.flatMap { runs in
@@ -76,12 +79,12 @@ public enum RunTrend {
 }
 
 extension HistoryEntry {
-    /// Suite and switches, without what is the same nearly everywhere.
+    /// The suite and the server options, except those that rarely vary.
     var configuration: String {
         ["suite", "backend", "allocator", "engine", "topology"].compactMap { attributes[$0] }.joined(separator: " ")
     }
 
-    /// Runs with the same one can be compared.
+    /// The key that comparable runs share.
     var series: [String: String] {
         var series = attributes.filter { !["git_commit", "branch"].contains($0.key) }
         series["options"] = options?.joined(separator: " ")

@@ -7,20 +7,21 @@
 public struct KeyOperation: Hashable, Sendable {
     /// What an append answered.
     public enum AppendAnswer: Hashable, Sendable {
-        /// How many pieces the key holds now. A store that answers bytes answers this when all pieces are equally long.
+        /// The number of parts in the key. If all parts are equally long, a length in bytes gives this number.
         case count(Int)
         /// Everything that the key holds now.
         case whole([UInt64])
     }
 
-    /// A call and its answer. Without an answer, the results that stand here are ignored.
+    /// A call and its answer. If no answer came, the results in the associated values are ignored.
     public enum Action: Hashable, Sendable {
-        /// Answered with the value.
+        /// A read that returned this value.
         case read(UInt64)
-        /// Answered with a number, nil for "absent": a counter that is at 0 exists.
+        /// A read that returned a number, or nil for an absent key. A counter at 0 exists.
         case readNumber(Int64?)
-        /// Answered with all pieces, none for "absent".
+        /// A read that returned all appended parts, or none for an absent key.
         case readPieces([UInt64])
+        /// A write that replaced the value.
         case write(UInt64)
         /// Wrote `to` if the value was `from`; answered whether it did.
         case compareAndSet(from: UInt64, to: UInt64, succeeded: Bool)
@@ -28,29 +29,32 @@ public struct KeyOperation: Hashable, Sendable {
         case delete(existed: Bool)
         /// Added to a number, absent counting as 0; answered with the new number.
         case increment(by: Int64, result: Int64)
-        /// Put a piece behind what is there; a written value is the first piece.
+        /// Appended a part to the value. A written value counts as the first part.
         case append(UInt64, answer: AppendAnswer)
     }
 
     /// What the caller knows of the effect.
     public enum Outcome: Hashable, Sendable {
-        /// It took effect between start and end, and the answer tells what it met.
+        /// The operation took effect between its start and end, and its answer is known.
         case answered
-        /// It may take effect at any time after its start, also after its caller gave up, or never.
+        /// The operation may take effect at any time after its start, even after its caller gave up, or never.
         case unknown
-        /// It never takes effect.
+        /// The operation never takes effect.
         case notApplied
     }
 
+    /// The key that the operation accessed.
     public var key: String
+    /// The call and its answer.
     public var action: Action
+    /// When the call started, in ticks of the observer's clock.
     public var start: UInt64
-    /// Nil when no answer came.
+    /// When the answer arrived; nil if none came.
     public var end: UInt64?
     /// What is known of the effect; an operation without an end is not answered.
     public var outcome: Outcome
 
-    /// - Parameter outcome: nil means answered when there is an end, and unknown when there is none.
+    /// Creates an operation. A nil `outcome` means answered if there is an `end`, and unknown otherwise.
     public init(key: String, action: Action, start: UInt64, end: UInt64?, outcome: Outcome? = nil) {
         precondition(end.map { $0 >= start } ?? true, "an operation ends after it started")
         precondition(end != nil || outcome != .answered, "an answered operation has an end")
@@ -61,10 +65,9 @@ public struct KeyOperation: Hashable, Sendable {
         self.outcome = outcome ?? (end == nil ? .unknown : .answered)
     }
 
-    /// The latest time at which it took effect; nil when there is none.
+    /// The latest time at which the operation can have taken effect; nil if there is no bound.
     var effectiveEnd: UInt64? { outcome == .answered ? end : nil }
 
-    /// Whether it only looks.
     var isRead: Bool {
         switch action {
         case .read, .readNumber, .readPieces: true
@@ -72,10 +75,10 @@ public struct KeyOperation: Hashable, Sendable {
         }
     }
 
-    /// A read without an answer tells nothing, and what was never applied has no part in the history.
+    /// True for unanswered reads and for operations that were never applied. Neither constrains the history.
     var tellsNothing: Bool { outcome == .notApplied || (isRead && effectiveEnd == nil) }
 
-    /// The values that it certainly met or left, so that somebody must have written them.
+    /// The values that the answer proves were in the key. Some operation must have written them.
     var valuesSeen: [UInt64] {
         guard effectiveEnd != nil else { return [] }
         switch action {

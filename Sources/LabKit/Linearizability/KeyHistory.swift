@@ -1,4 +1,4 @@
-// The operations of one key, and what can be said of them without a search. Leaves out what tells nothing.
+// The operations of one key, and the checks that need no search. Operations that constrain nothing are dropped.
 
 /// One key of a history.
 struct KeyHistory: Sendable {
@@ -7,8 +7,8 @@ struct KeyHistory: Sendable {
     /// Where each operation stands in the whole history.
     private(set) var positions: [Int]
 
-    /// All keys of a history, those with fewer operations first: they are judged sooner, and a short history that is
-    /// wrong tells people more than a long one.
+    /// Splits a history by key, shortest first: a short history is faster to check, and its violation is easier to
+    /// read.
     static func all(of history: [KeyOperation]) -> [KeyHistory] {
         var byKey: [String: [Int]] = [:]
         for (position, operation) in history.enumerated() where !operation.tellsNothing {
@@ -41,7 +41,7 @@ struct KeyHistory: Sendable {
         return KeyHistory(key: key, operations: kept.map { operations[$0] }, positions: kept.map { positions[$0] })
     }
 
-    /// The same with some operations saying less: reads are gone, the others have lost their answer.
+    /// Returns a copy in which the given operations lose their answers. Reads among them are dropped.
     func weakened(_ weakened: Set<Int>) -> KeyHistory {
         var rest = self
         for index in weakened { rest.operations[index].outcome = .unknown }

@@ -1,19 +1,19 @@
-// The search for an order of one key's operations, with a budget of steps. Owns its state and starts from nothing each
-// time: what it remembers of one key is freed before the next key is judged.
+// Searches for a linearization of one key's operations within a step budget. Each search owns its state, so the memory
+// for one key is freed before the next key is checked.
 import Base
 
-/// The search for one key: calls and returns in a doubly linked list in order of time; an operation that is taken is
-/// lifted out, and put back when the way leads nowhere.
+/// The search for one key. Calls and returns form a doubly linked list in time order. The search unlinks an operation
+/// when it linearizes it, and relinks it when it backtracks.
 struct KeySearch {
     private struct Entry {
         var operation: Int
-        /// Of a call: where its return stands, or -1 when it never came.
+        /// For a call, the index of its return, or -1 if it never returned.
         var match: Int
         var isCall: Bool
         var previous = -1
         var next = -1
     }
-    /// What Lowe remembers: which operations are taken, and the state they led to.
+    /// An entry of Lowe's cache: the linearized operations and the resulting state.
     private struct Visited: Hashable {
         var taken: [UInt64]
         var state: KeyState
@@ -55,7 +55,7 @@ struct KeySearch {
         open = operations.count { $0.effectiveEnd != nil }
     }
 
-    /// Steps between two looks at the clock.
+    /// The number of steps between two deadline checks.
     private static let stepsPerLook = 1024
 
     /// True when an order was found, false when there is none, nil when steps or time ran out.
@@ -108,7 +108,7 @@ struct KeySearch {
         }
     }
 
-    /// In the opposite order, so that each finds its neighbours as it left them.
+    /// Undoes `lift` in reverse order, so that each entry's saved links are valid again.
     private mutating func putBack(_ call: Int) {
         if entries[call].match >= 0 {
             link(entries[call].match)

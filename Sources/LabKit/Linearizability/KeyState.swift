@@ -1,20 +1,20 @@
-// What a key can hold and what each call makes of it: the sequential object that histories are judged against. A pure
-// function from state and call to state; knows nothing of time or of other keys.
+// The sequential specification that histories are checked against: a pure function from a key's state and a call to the
+// next state. It knows nothing of time or of other keys.
 
 /// The content of one key.
 public enum KeyState: Hashable, Sendable {
+    /// The key does not exist.
     case absent
     /// One written value, or the number of a counter.
     case number(UInt64)
-    /// What appends made, in order; at least two pieces, because a single one is the same as a written value.
+    /// The appended parts, in order. There are at least two, because a single part equals a written value.
     case pieces([UInt64])
 
-    /// The content that values of calls stand for: 0 means absent.
+    /// Converts a call's value to a state; 0 means absent.
     init(value: UInt64) {
         self = value == 0 ? .absent : .number(value)
     }
 
-    /// The content that a list of pieces stands for.
     init(pieces: [UInt64]) {
         switch pieces.count {
         case 0: self = .absent
@@ -23,7 +23,7 @@ public enum KeyState: Hashable, Sendable {
         }
     }
 
-    /// The content as a list of pieces.
+    /// The content as a list of appended parts.
     var pieces: [UInt64] {
         switch self {
         case .absent: []

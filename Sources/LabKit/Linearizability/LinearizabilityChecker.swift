@@ -1,12 +1,13 @@
-// Decides whether a history could have come from one copy of the store that takes one operation at a time (Herlihy and
-// Wing 1990), by the search of Wing and Gong (1993) with Lowe's memory of visited configurations (2017), key by key:
-// linearizability is local, so each key is judged alone. All keys get a small budget first, and those that are left get
-// twice as much in the next round, so that a key that is hard to judge hides no violation of another. A search that
-// runs out of steps or time answers "unknown", which must never be counted as a pass.
+// Decides whether a history could have come from one copy of the store that runs one operation at a time (Herlihy and
+// Wing 1990). Uses the search of Wing and Gong (1993) with Lowe's cache of visited configurations (2017).
+// Linearizability is local, so each key is checked alone. Every key starts with a small budget that doubles each round,
+// so a hard key can't hide another key's violation. A search that runs out of steps or time answers "unknown", which
+// must never count as a pass.
 import Base
 
 /// The verdict on a history.
 public enum Linearizability: Hashable, Sendable {
+    /// Every key has an order of its operations that explains the answers.
     case linearizable
     /// No order of this key's operations explains the answers. `prefix` is the longest order that was found, as
     /// positions in the history.
@@ -15,22 +16,25 @@ public enum Linearizability: Hashable, Sendable {
     case unknown(key: String)
 }
 
-/// Judges histories. The verdict is the same on every machine as long as ``secondsMax`` is not what ends it.
+/// Checks histories for linearizability. The verdict is the same on every machine unless `secondsMax` is reached.
 public struct LinearizabilityChecker: Sendable {
-    /// Steps of the search per key; a step is an operation tried. The count stands for time, so that the same history
-    /// gets the same verdict on every machine.
+    /// The maximum number of search steps per key; a step tries one operation. Unlike a time limit, it gives the same
+    /// verdict on every machine.
     public var stepsMax = 20_000_000
-    /// Seconds for all keys together, for histories of live clusters; nil: only the steps count.
+    /// The time limit for all keys together, meant for live clusters. If nil, only the step limit applies.
     public var secondsMax: Double?
+    /// Creates a checker with the default step limit and no time limit.
     public init() {}
 
-    /// What each key gets in the first round; twice as much in each further one.
+    /// Each key's step budget in the first round. It doubles every round.
     private static let stepsFirst = 4096
-    /// For each trial of ``witness(of:in:)``.
+    /// The step budget for each trial of `witness(of:in:)`.
     private static let witnessSteps = 20_000
 
-    /// Judges the history: values that nobody wrote first, which needs no search; then all keys in rounds, those with
-    /// fewer operations first. Stops at the first violation, which is the verdict whatever else is unknown.
+    /// Checks a history and stops at the first violation.
+    ///
+    /// It first looks for values that nobody wrote, which needs no search. Then it searches all keys in rounds,
+    /// shortest history first. A violation takes precedence over undecided keys.
     /// - Complexity: O(n log n) for sequential histories, exponential in the number of operations that overlap in the
     ///   worst case.
     public func check(_ history: [KeyOperation]) -> Linearizability {
@@ -60,13 +64,12 @@ public struct LinearizabilityChecker: Sendable {
         return open.map(\.key).min().map { .unknown(key: $0) } ?? .linearizable
     }
 
-    /// The operations that contradict each other, as positions in the history, in order of their start: as few as a
-    /// greedy search finds. Without any one of them the rest can be explained, or at least is not known to be wrong.
-    /// Empty when a short search does not show that the key is violated.
+    /// Finds a small set of operations that contradict each other.
     ///
-    /// Operations are only ever made to say less: a read is left out, another one loses its answer, so that it may have
-    /// taken effect at any later time or never. Every right history stays right that way, so what is left is wrong by
-    /// itself.
+    /// A greedy search weakens the history: it drops reads and removes the answers of other operations, which may then
+    /// take effect at any later time or never. Weakening keeps a correct history correct, so the remainder is a
+    /// violation by itself. Without any one of its operations, it is no longer known to be one.
+    /// - Returns: positions in the history, ordered by start time; empty if a short search finds no violation.
     /// - Complexity: a bounded search for each operation of the key.
     public func witness(of key: String, in history: [KeyOperation]) -> [Int] {
         guard let whole = KeyHistory.all(of: history).first(where: { $0.key == key }) else { return [] }

@@ -1,23 +1,23 @@
-// Decides whether what producers and consumers of a topic saw could have come from one replicated log: nothing that was
-// acknowledged or read is gone, nothing is there twice, no offset ever has two values (the anomalies of Jepsen's Kafka
-// workload). Takes the events as they come, in constant time each, and keeps records, not reads: consumers may read as
-// often as they like. It must never hold an unknown outcome against the log: such a record may be there once or not.
+// Checks that a topic's producers and consumers saw one replicated log: no acknowledged or read record is lost, none is
+// duplicated, and no offset has two values (the anomalies of Jepsen's Kafka workload). Each event takes constant time.
+// Memory grows with records, not with reads. An unknown outcome is never an anomaly: the record may be stored once or
+// not at all.
 
 /// Judges the log of one topic that idempotent producers write.
 ///
-/// Tell it of a record before it is sent, of its outcome when that is known, and of every record that a consumer gets.
-/// After the last fault one consumer reads all partitions from the beginning to the end: only then ``verdict(after:)``
-/// can tell what is lost.
+/// Report each record before it is sent, its outcome once known, and every record that a consumer receives. After the
+/// last fault, one consumer must read all partitions in full, so that `verdict(after:)` can find lost records.
 public struct LogChecker: Sendable {
-    /// What a record holds, as far as it tells it from all others.
+    /// The fields that identify a record.
     public struct Value: Hashable, Sendable {
-        /// From 0.
+        /// The producer's number, from 0.
         public var producer: UInt32
-        /// Its place among the producer's records for the partition, from 0.
+        /// The position among the producer's records for the partition, from 0.
         public var sequence: UInt32
-        /// Of all bytes of the value.
+        /// The checksum of the record's whole value.
         public var checksum: UInt32
 
+        /// Creates the identity of a record.
         public init(producer: UInt32, sequence: UInt32, checksum: UInt32) {
             self.producer = producer
             self.sequence = sequence
@@ -25,12 +25,13 @@ public struct LogChecker: Sendable {
         }
     }
 
-    /// What a producer knows of a record in the end.
+    /// The final outcome of a send, as the producer sees it.
     public enum Outcome: Hashable, Sendable {
+        /// The broker acknowledged the record at this offset.
         case acknowledged(offset: UInt64)
-        /// It certainly was not stored.
+        /// The record certainly was not stored.
         case refused
-        /// It may be stored, once.
+        /// The record may have been stored, at most once.
         case unknown
     }
 
@@ -43,7 +44,7 @@ public struct LogChecker: Sendable {
     private struct Send {
         var checksum: UInt32
         var fate = Fate.open
-        /// A consumer got it, and the offset has not got another value since.
+        /// A consumer read the record, and no other value has been read at its offset since.
         var isRead = false
         /// Where it was acknowledged, else where it was read.
         var offset: UInt64 = 0
@@ -66,16 +67,16 @@ public struct LogChecker: Sendable {
         }
     }
 
-    /// Records that a history may have: about 130 MB. Whoever feeds it sends no more once it is full.
+    /// The maximum number of records in a history, about 130 MB. Callers must stop sending at this limit.
     public static let recordsMax = 4_000_000
-    /// No log of so many records gets longer, unless most of them are there twice.
+    /// A log of `recordsMax` records stays below this offset unless most of them are duplicated.
     private static let offsetsMax = UInt64(recordsMax) * 2
 
     private var partitions: [Partition]
     private var found = LogVerdict()
     private var recordCount = 0
 
-    /// Partitions, producers and consumers are numbered from 0.
+    /// Creates an empty checker. Partitions, producers and consumers are numbered from 0.
     public init(partitions: Int, producers: Int, consumers: Int) {
         let partition = Partition(
             sends: Array(repeating: [], count: producers), positions: Array(repeating: 0, count: consumers))
@@ -95,7 +96,7 @@ public struct LogChecker: Sendable {
         recordCount += 1
     }
 
-    /// The outcome of a record that was sent.
+    /// Records the outcome of a send.
     public mutating func complete(producer: Int, sequence: UInt32, of partition: Int, _ outcome: Outcome) {
         let sequence = Int(sequence)
         switch outcome {
@@ -109,19 +110,18 @@ public struct LogChecker: Sendable {
 
     // MARK: consumers
 
-    /// The offset that a consumer has to get next: behind the last record that it got.
+    /// Returns the offset that a consumer must receive next.
     public func position(of consumer: Int, in partition: Int) -> UInt64 { partitions[partition].positions[consumer] }
 
-    /// A consumer begins at another offset.
+    /// Records that a consumer moved to another offset.
     public mutating func seek(_ consumer: Int, in partition: Int, to offset: UInt64) {
         partitions[partition].positions[consumer] = offset
     }
 
-    /// The offset behind the last record that anybody got.
+    /// Returns one past the highest offset that any consumer has read.
     public func end(of partition: Int) -> UInt64 { UInt64(partitions[partition].log.count) }
 
-    /// A consumer got a record.
-    /// - Parameter highWatermark: the one that came with it: the first offset that was not committed.
+    /// Records that a consumer received a record. `highWatermark` is the first uncommitted offset in the same response.
     public mutating func read(
         _ value: Value, at offset: UInt64, in partition: Int, by consumer: Int, highWatermark: UInt64
     ) {
@@ -174,9 +174,9 @@ public struct LogChecker: Sendable {
 // MARK: the verdict
 
 extension LogChecker {
-    /// Judges everything until now.
-    /// - Parameter reader: the consumer that has read all partitions from offset 0 to their ends after everything else;
-    ///   nil when nobody could. Then a record counts as lost only if another one was read at its offset.
+    /// Returns the verdict on all events so far.
+    /// - Parameter reader: the consumer that read all partitions in full after all other events. If nil, a record
+    ///   counts as lost only if another one was read at its offset.
     /// - Complexity: O(records).
     public func verdict(after reader: Int?) -> LogVerdict {
         var verdict = found
@@ -217,7 +217,7 @@ extension LogChecker {
                 guard send.isRead else { continue }
                 if isBehindEnd { verdict.note(.lost, "\(place): \(value.name) was read there and is gone") }
             }
-            // One of unknown outcome may land behind its successors, but never before what was acknowledged earlier.
+            // A record of unknown outcome may land after its successors, but never before an acknowledged predecessor.
             if let last, send.offset <= last {
                 verdict.note(.disorder, "\(place): \(value.name) was sent after the record at offset \(last)")
             }

@@ -1,44 +1,46 @@
-// What a topic's log was found guilty of, counted by kind, with a few examples for whoever has to find the cause.
+// The anomalies found in a topic's log, counted by kind, with a few examples for debugging.
 
 /// The judgement on the log of one topic.
 public struct LogVerdict: Hashable, Sendable {
-    /// What no replicated log may do. The raw values are for people.
+    /// A violation of a replicated log's guarantees. The raw values appear in reports.
     public enum Anomaly: String, Hashable, Sendable, CaseIterable {
-        /// Acknowledged or read, and gone.
+        /// A record that was acknowledged or read is gone.
         case lost
-        /// At two offsets, although its producer is idempotent.
+        /// A record appears at two offsets, although its producer is idempotent.
         case duplicate
         /// An offset had two values, on whatever replica and at whatever time.
         case inconsistentOffset = "inconsistent offset"
         /// A consumer was not given an offset.
         case gap
-        /// A producer's records stand in another order than they were sent, or a consumer was led back.
+        /// A producer's records are not stored in send order, or a consumer received an earlier offset again.
         case disorder = "out of order"
-        /// At or behind the high watermark.
+        /// A consumer received a record at or above the high watermark.
         case uncommittedRead = "uncommitted read"
-        /// Never sent, changed, or refused and there all the same.
+        /// The log holds a record that was never sent, was altered, or was refused.
         case unexplained
     }
 
-    /// How often each anomaly was seen; none is left out, those that were not seen have no entry.
+    /// How often each anomaly occurred. Anomalies that never occurred have no entry.
     public private(set) var anomalies: [Anomaly: UInt64] = [:]
-    /// The first ones of each anomaly, as `partition/offset: what`.
+    /// The first few occurrences of each anomaly, as `anomaly: partition/offset: detail`.
     public private(set) var examples: [String] = []
     /// Acknowledged, refused and unknown records.
     public private(set) var sends = OperationCounts()
-    /// Records of unknown outcome that are there.
+    /// The number of records of unknown outcome that were found in the log.
     public private(set) var unknownStored: UInt64 = 0
     /// Records that consumers got, each as often as it was read.
     public private(set) var reads: UInt64 = 0
 
-    /// Of each anomaly.
+    /// The limit applies to each kind of anomaly.
     private static let examplesMax = 3
 
+    /// Creates an empty verdict.
     public init() {}
 
+    /// Whether no anomaly was found.
     public var isClean: Bool { anomalies.isEmpty }
 
-    /// One line for people.
+    /// A one-line summary.
     public var line: String {
         let seen = Anomaly.allCases.compactMap { kind in
             anomalies[kind].map { "\(kind.rawValue) ×\(NumberText.grouped($0))" }
@@ -48,7 +50,7 @@ public struct LogVerdict: Hashable, Sendable {
             + "\(NumberText.grouped(reads)) reads: " + (isClean ? "no anomaly" : seen.joined(separator: ", "))
     }
 
-    /// Fails too when nothing was there to be judged, which is no word about the data.
+    /// The verdict as a check of the run. It also fails if nothing was acknowledged or read, but not as a data error.
     public var check: Check {
         let isJudged = sends.ok > 0 && reads > 0
         return Check(

@@ -3,12 +3,12 @@
 /// The trend of a measured quantity: the median of the slopes between all pairs of samples (Theil 1950, Sen 1968). A
 /// saw-tooth, as that of a log with retention, does not bend it, and neither does one spike.
 public struct Drift: Hashable, Sendable {
-    /// In units of the quantity, from the first to the last sample.
+    /// The growth from the first to the last sample, in units of the quantity.
     public let growth: Double
     /// The median of the samples.
     public let level: Double
 
-    /// Samples at equal distances in time. Nil below three, where any trend would be chance.
+    /// Fits a trend to evenly spaced samples. Fails for fewer than three, where any trend would be chance.
     /// - Precondition: every value is finite.
     /// - Complexity: O(n² · log n).
     public init?(_ values: [Double]) {

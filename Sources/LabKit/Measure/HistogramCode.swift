@@ -1,22 +1,21 @@
-// HdrHistogram's portable form, which the readers of every language that has the library understand: version 2 of the
-// encoding (ZigZag LEB128 counts, runs of zeros as one number) in a zlib stream, as base64. The stream's blocks are
-// stored, not compressed: that is valid deflate and needs no library. Counts come back as they went; the exact sum,
-// minimum and maximum do not, as the format has no place for them.
+// HdrHistogram's portable encoding, version 2: ZigZag LEB128 counts, with a run of zeros as one number, in a zlib
+// stream, as base64. The stream uses stored blocks, which are valid deflate and need no library. Counts survive a round
+// trip; the exact sum, minimum and maximum don't, because the format has no fields for them.
 internal import Foundation
 
 extension LatencyHistogram {
-    /// Text that begins with `HIST`.
+    /// The histogram in HdrHistogram's base64 encoding, which begins with `HIST`.
     public var encoded: String { Data(HistogramCode.compressed(self)).base64EncodedString() }
 
-    /// Reads what ``encoded`` wrote.
-    /// - Throws: a sentence about what is wrong with the text; never traps on it.
+    /// Decodes the text of ``LatencyHistogram/encoded``.
+    /// - Throws: ``LabError`` if the text is malformed. Malformed text never traps.
     public init(encoded text: String) throws(LabError) {
         guard let bytes = Data(base64Encoded: text) else { throw LabError("a histogram must be base64 text") }
         self = try HistogramCode.histogram([UInt8](bytes))
     }
 }
 
-/// The places of values in an array of counts, and the bytes around them.
+/// Maps values to indexes in the array of counts, and encodes that array.
 private enum HistogramCode {
     static let cookie: UInt64 = 0x1c84_9313
     static let compressedCookie: UInt64 = 0x1c84_9314
@@ -34,7 +33,7 @@ private enum HistogramCode {
         return (bucket << (magnitude - 1)) + Int(units >> UInt64(bucket))
     }
 
-    /// The middle of the values that share a place.
+    /// The midpoint of the values that share an index.
     static func value(at index: Int, _ magnitude: Int) -> UInt64 {
         let half = 1 << (magnitude - 1)
         let bucket = max(0, index / half - 1)

@@ -5,10 +5,10 @@ internal import Histogram
 /// Latencies from 64 ns to two minutes with 0.1 % resolution, or 1 % when it is coarse. A value type: each worker
 /// records into its own, and a reader merges copies. About 180 KB each, or 26 KB when it is coarse.
 public struct LatencyHistogram: Sendable {
-    /// Longer values count as this one in the percentiles; `maximum` stays exact.
+    /// The largest tracked latency. Percentiles clamp longer values to it; `maximum` stays exact.
     public static let trackedNanosecondsMax: UInt64 = 120_000_000_000
 
-    /// Values below this one are told apart from nothing.
+    /// Smaller values are indistinguishable from zero.
     static let lowestNanoseconds: UInt64 = 64
 
     /// How finely values are told apart. Only histograms of one resolution can be merged.
@@ -19,15 +19,18 @@ public struct LatencyHistogram: Sendable {
         case fine = 3
     }
 
+    /// The precision of the recorded values.
     public let resolution: Resolution
     private var histogram: Histogram<UInt64>
+    /// The number of recorded values.
     public private(set) var count: UInt64 = 0
-    /// Exact, in nanoseconds; 0 while empty.
+    /// The exact maximum in nanoseconds; 0 while empty.
     public private(set) var maximum: UInt64 = 0
     private var smallest: UInt64 = .max
-    /// Exact, in nanoseconds.
+    /// The exact sum in nanoseconds.
     public private(set) var sum: UInt64 = 0
 
+    /// Creates an empty histogram.
     public init(_ resolution: Resolution = .fine) {
         self.resolution = resolution
         histogram = Histogram(
@@ -36,12 +39,13 @@ public struct LatencyHistogram: Sendable {
             numberOfSignificantValueDigits: resolution == .fine ? .three : .two)
     }
 
-    /// Exact, in nanoseconds; 0 while empty.
+    /// The exact minimum in nanoseconds; 0 while empty.
     public var minimum: UInt64 { count == 0 ? 0 : smallest }
 
-    /// In nanoseconds; 0 while empty.
+    /// The mean in nanoseconds; 0 while empty.
     public var mean: Double { count == 0 ? 0 : Double(sum) / Double(count) }
 
+    /// Records one latency.
     /// - Complexity: O(1), no allocation.
     public mutating func record(_ nanoseconds: UInt64) {
         histogram.record(Swift.min(nanoseconds, LatencyHistogram.trackedNanosecondsMax))
@@ -61,7 +65,7 @@ public struct LatencyHistogram: Sendable {
         smallest = Swift.min(smallest, nanoseconds)
     }
 
-    /// Rising values, each with how often it or one that can't be told from it was recorded.
+    /// The value and count of each non-empty bucket, in ascending order.
     var recorded: [(nanoseconds: UInt64, count: UInt64)] {
         histogram.recordedValues().map { ($0.value, $0.count) }
     }
@@ -76,6 +80,7 @@ public struct LatencyHistogram: Sendable {
         smallest = Swift.min(smallest, other.smallest)
     }
 
+    /// Removes all values.
     public mutating func reset() {
         histogram.reset()
         count = 0

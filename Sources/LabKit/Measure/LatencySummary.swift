@@ -1,42 +1,54 @@
-// What of a latency histogram goes into a report: a few exact numbers, the usual quantiles and a fixed ladder of
-// buckets that Prometheus can aggregate.
+// A latency histogram as reports store it: a few exact numbers, the usual quantiles, and fixed buckets that Prometheus
+// can aggregate.
 
 /// Latencies of one kind of operation. All values in seconds.
 public struct LatencySummary: Codable, Hashable, Sendable {
+    /// The latency at one quantile.
     public struct Quantile: Codable, Hashable, Sendable {
+        /// The quantile, between 0 and 1.
         public var quantile: Double
+        /// The latency at this quantile.
         public var seconds: Double
 
+        /// Pairs a quantile with its latency.
         public init(quantile: Double, seconds: Double) {
             self.quantile = quantile
             self.seconds = seconds
         }
     }
 
+    /// A cumulative histogram bucket.
     public struct Bucket: Codable, Hashable, Sendable {
         /// Upper bound, included.
         public var seconds: Double
         /// Values at or below the bound.
         public var count: UInt64
 
+        /// Creates a bucket with the upper bound `seconds`.
         public init(seconds: Double, count: UInt64) {
             self.seconds = seconds
             self.count = count
         }
     }
 
+    /// The number of latencies.
     public var count: UInt64
+    /// The sum of all latencies, in seconds.
     public var sum: Double
+    /// The shortest latency, in seconds.
     public var minimum: Double
+    /// The mean latency, in seconds.
     public var mean: Double
+    /// The longest latency, in seconds.
     public var maximum: Double
     /// Only quantiles with at least ten values beyond them, and 1 for the exact maximum.
     public var quantiles: [Quantile]
-    /// Cumulative, over the 1-2-5 ladder from 10 µs to 10 s.
+    /// Cumulative buckets, in 1-2-5 steps from 10 µs to 10 s.
     public var buckets: [Bucket]
-    /// All values in nanoseconds, as ``LatencyHistogram/encoded`` gives them; nil in runs of before.
+    /// All values in nanoseconds, as ``LatencyHistogram/encoded`` gives them; nil if empty or from an older version.
     public var histogram: String?
 
+    /// The quantiles that a summary reports if it has enough values.
     public static let quantileLadder: [Double] = [0.5, 0.9, 0.99, 0.999, 0.9999, 1]
 
     /// Upper bounds of the buckets, in nanoseconds.
@@ -45,6 +57,7 @@ public struct LatencySummary: Codable, Hashable, Sendable {
         50_000_000, 100_000_000, 200_000_000, 500_000_000, 1_000_000_000, 2_000_000_000, 5_000_000_000, 10_000_000_000,
     ]
 
+    /// Summarizes a histogram.
     public init(_ histogram: LatencyHistogram) {
         count = histogram.count
         sum = Double(histogram.sum) / 1e9
@@ -61,7 +74,7 @@ public struct LatencySummary: Codable, Hashable, Sendable {
         self.histogram = histogram.count > 0 ? histogram.encoded : nil
     }
 
-    /// In seconds; nil when too few values lie beyond the quantile to print it.
+    /// Returns the latency at a quantile in seconds, or nil if `quantiles` doesn't include it.
     public func value(at quantile: Double) -> Double? {
         quantiles.first { $0.quantile == quantile }?.seconds
     }

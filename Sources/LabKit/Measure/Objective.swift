@@ -20,7 +20,7 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
     }
 
     let conditions: [Condition]
-    /// As it was written, without blanks.
+    /// The original text, without white space.
     public let description: String
 
     private static let quantiles: [String: Double] = [
@@ -30,9 +30,10 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         ("µs", 1e-6), ("us", 1e-6), ("ms", 1e-3), ("s", 1),
     ]
 
+    /// Parses an objective such as `p99<10ms,errors<0.1%`.
     /// - Parameter text: conditions separated by commas: `p50`, `p90`, `p99`, `p99.9`, `p99.99` or `max` below a time
     ///   with its unit, `errors` below a percentage, `rate` above operations per second, with `k` or `m`.
-    /// - Throws: a sentence that names the condition that can't be read.
+    /// - Throws: ``LabError`` naming the condition that can't be parsed.
     public init(parsing text: String) throws(LabError) {
         let text = String(text.filter { !$0.isWhitespace })
         description = text
@@ -68,7 +69,7 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
             } else {
                 guard let quantile = quantiles[name] else { return nil }
                 quantity = .response(quantile: quantile)
-                // Longer ones are not told apart.
+                // The histogram can't distinguish longer times.
                 limit = seconds(value).flatMap { $0 * 1e9 <= Double(LatencyHistogram.trackedNanosecondsMax) ? $0 : nil }
             }
         }
@@ -83,7 +84,7 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         return nil
     }
 
-    /// A rate as people write it: `500`, `20k`, `1.5m`, with or without `/s`.
+    /// Parses a rate such as `500`, `20k` or `1.5m`, with or without `/s`.
     public static func rate(_ text: some StringProtocol) -> Double? {
         var text = text.lowercased()
         if text.hasSuffix("/s") { text.removeLast(2) }
@@ -102,8 +103,9 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         }.max()
     }
 
-    /// What of it a point doesn't keep, in words; empty when it keeps all. A quantile with fewer than ten values beyond
-    /// it is judged by the maximum, which is never below it.
+    /// Describes each condition that the point misses.
+    ///
+    /// A quantile with fewer than ten values beyond it is replaced by the maximum, which is never lower.
     public func misses(of point: RatePoint) -> [String] {
         conditions.compactMap { condition in
             switch condition.quantity {

@@ -2,9 +2,10 @@
 
 /// A sorted sample of finite numbers.
 public struct Sample: Hashable, Sendable {
-    /// From the least to the greatest.
+    /// The values in ascending order.
     public let sorted: [Double]
 
+    /// Creates a sample from values in any order.
     /// - Precondition: every value is finite.
     public init(_ values: some Sequence<Double>) {
         sorted = values.sorted()
@@ -13,15 +14,16 @@ public struct Sample: Hashable, Sendable {
 
     /// How many numbers there are.
     public var count: Int { sorted.count }
-    /// Nil of an empty sample, as all that follow.
+    /// The smallest value; nil when empty.
     public var minimum: Double? { sorted.first }
+    /// The largest value; nil when empty.
     public var maximum: Double? { sorted.last }
-    /// Half of the numbers are not above it.
+    /// The median; nil when empty.
     public var median: Double? { quantile(0.5) }
-    /// The arithmetic mean.
+    /// The arithmetic mean; nil when empty.
     public var mean: Double? { sorted.isEmpty ? nil : sorted.reduce(0, +) / Double(count) }
 
-    /// The unbiased standard deviation; nil below two values.
+    /// The sample standard deviation, with Bessel's correction; nil for fewer than two values.
     public var standardDeviation: Double? {
         guard count > 1, let mean else { return nil }
         let squares = sorted.reduce(0) { $0 + ($1 - mean) * ($1 - mean) }

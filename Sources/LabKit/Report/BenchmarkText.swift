@@ -1,8 +1,9 @@
-// bench.txt: a run in the text format of Go's benchmarks, so that `benchstat -table pkg old.txt new.txt` compares runs;
-// without -table it puts each commit into a table of its own. Several runs of one thing are one file after the other.
+// bench.txt: a run in the text format of Go's benchmarks. `benchstat -table pkg old.txt new.txt` compares runs; without
+// -table, each commit gets its own table. To combine repeated runs, concatenate their files.
 
 /// Rendering of bench.txt.
 public enum BenchmarkText {
+    /// Returns the configuration and a benchmark line for each scenario with successful operations.
     public static func render(_ report: RunReport) -> String {
         var text = "pkg: strata/\(report.suite)\ncpu: \(report.environment.cpu)\n"
         for label in report.identity.labels where label.name != "host" { text += "\(label.name): \(label.value)\n" }
@@ -23,7 +24,7 @@ public enum BenchmarkText {
         return text
     }
 
-    /// `kv_write` as `KvWrite`: Go wants no lower-case letter behind `Benchmark`.
+    /// Converts `kv_write` to `KvWrite`: Go allows no lower-case letter after `Benchmark`.
     static func name(_ scenario: String) -> String {
         scenario.split { !$0.isLetter && !$0.isNumber }.map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()
     }

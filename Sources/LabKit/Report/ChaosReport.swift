@@ -1,26 +1,33 @@
-// The part of a run's result about chaos: what was done to the cluster, when, for how long nobody got an answer, and
-// what was left of it. A bound that was exceeded, or could not be measured, is never a pass.
+// The result of a chaos run: the injected faults, their times, the unavailability they caused, and the final state. A
+// bound that was exceeded, or could not be measured, is never a pass.
 
 /// A run of many faults under load, and the state in which it ended.
 public struct ChaosResult: Codable, Hashable, Sendable {
     /// One fault, in seconds since the first load.
     public struct Event: Codable, Hashable, Sendable {
+        /// The kind of fault.
         public var fault: String
+        /// The kind of target that the fault was aimed at.
         public var target: String
+        /// The names of the affected nodes.
         public var nodes: [String]
+        /// When the fault began.
         public var fromSeconds: Double
+        /// When the fault ended.
         public var untilSeconds: Double
-        /// Every node had caught up.
+        /// When every node had caught up.
         public var recoveredSeconds: Double
+        /// Further details of the fault, if any.
         public var note: String?
         /// The longest time without an acknowledged write until the next fault; nil when it was not measured.
         public var unavailable: Unavailable?
-        /// What a node that came back was sent; nil when it was not counted.
+        /// The bytes sent to a returning node; nil when they were not counted.
         public var catchUp: CatchUp?
 
-        /// From the end of the fault until every node had caught up.
+        /// The seconds from the end of the fault until every node had caught up.
         public var recovery: Double { recoveredSeconds - untilSeconds }
 
+        /// Creates an event whose unavailability and catch-up are not yet measured.
         public init(
             fault: String, target: String, nodes: [String], fromSeconds: Double, untilSeconds: Double,
             recoveredSeconds: Double, note: String?
@@ -35,15 +42,18 @@ public struct ChaosResult: Codable, Hashable, Sendable {
         }
     }
 
-    /// How long nobody got an answer, and how long that may be.
+    /// The unavailability that one fault caused, and its bound.
     public struct Unavailable: Codable, Hashable, Sendable {
+        /// The longest time without an acknowledged write.
         public var seconds: Double
+        /// The longest time allowed.
         public var boundSeconds: Double
-        /// Counted from the end of the fault, as nothing could be written while it lasted; else from its beginning.
+        /// Whether `seconds` counts from the fault's end instead of its start, because the fault allowed no writes.
         public var afterFault: Bool
-        /// From the beginning of the fault in any case; nil in results of before.
+        /// The unavailability counted from the start of the fault; nil in results of older versions.
         public var withFaultSeconds: Double?
 
+        /// Pairs a measured unavailability with its bound.
         public init(seconds: Double, boundSeconds: Double, afterFault: Bool, withFaultSeconds: Double? = nil) {
             self.seconds = seconds
             self.boundSeconds = boundSeconds
@@ -51,56 +61,70 @@ public struct ChaosResult: Codable, Hashable, Sendable {
             self.withFaultSeconds = withFaultSeconds
         }
 
+        /// Whether the time exceeds the bound or is NaN.
         public var isExceeded: Bool { !(seconds <= boundSeconds) }
     }
 
     /// Bytes to a node that was away, from the beginning of its fault until it had caught up.
     public struct CatchUp: Codable, Hashable, Sendable {
+        /// The bytes sent to the returning node.
         public var sentBytes: UInt64
-        /// What a node that was there all the time was sent of the same.
+        /// The bytes that a node without the fault was sent for the same data.
         public var lackedBytes: UInt64
+        /// The upper bound for `sentBytes`.
         public var boundBytes: UInt64
 
+        /// Pairs the measured byte counts with their bound.
         public init(sentBytes: UInt64, lackedBytes: UInt64, boundBytes: UInt64) {
             self.sentBytes = sentBytes
             self.lackedBytes = lackedBytes
             self.boundBytes = boundBytes
         }
 
+        /// Whether the node was sent more than the bound allows.
         public var isExceeded: Bool { sentBytes > boundBytes }
     }
 
-    /// All faults of one kind.
+    /// The unavailability over all faults of one kind and target.
     public struct Unavailability: Codable, Hashable, Sendable {
+        /// The kind of fault.
         public var fault: String
+        /// The kind of target that the faults were aimed at.
         public var target: String
+        /// The number of measured faults.
         public var times: Int
+        /// The median unavailability.
         public var p50Seconds: Double
+        /// The longest unavailability.
         public var maxSeconds: Double
+        /// The tightest bound among the faults.
         public var boundSeconds: Double
+        /// Whether times count from the end of a fault instead of its start.
         public var afterFault: Bool
-        /// The longest one from the beginning of its fault; nil in results of before.
+        /// The longest unavailability counted from the start of a fault; nil in results of older versions.
         public var maxWithFaultSeconds: Double?
         /// How often the bound was exceeded.
         public var exceeded: Int
 
-        /// In the words of a check.
+        /// The text for a check's detail.
         fileprivate var sentence: String {
             "\(fault) of \(target) \(NumberText.fixed(maxSeconds, 2)) s instead of "
                 + "\(NumberText.fixed(boundSeconds, 2)) s (\(exceeded) of \(times))"
         }
     }
 
-    /// Of the schedule of faults.
+    /// The seed of the fault schedule.
     public var seed: UInt64
+    /// The injected faults. Changing them updates `unavailability`.
     public var events: [Event] = [] {
         didSet { unavailability = ChaosResult.summary(events) }
     }
-    /// One for each kind of fault; follows from the events.
+    /// A summary for each kind of fault and target, derived from `events`.
     public private(set) var unavailability: [Unavailability]?
     /// By node, then by group: a hash of the replicated state, at the same applied index on all.
     public var hashes: [String: [String: String]] = [:]
 
+    /// Creates a result without events.
     public init(seed: UInt64) {
         self.seed = seed
     }
@@ -129,8 +153,8 @@ public struct ChaosResult: Codable, Hashable, Sendable {
         .sorted { ($0.fault, $0.target) < ($1.fault, $1.target) }
     }
 
-    /// What makes the run invalid: no fault at all, a fault whose unavailability was not measured or exceeds its bound,
-    /// a node that was sent too much.
+    /// The checks of a chaos run. They fail if no fault was injected, if unavailability was not measured or exceeded
+    /// its bound, or if a node was sent too much.
     public var checks: [Check] {
         let unmeasured = events.count { $0.unavailable == nil }
         let exceeded = (unavailability ?? []).filter { $0.exceeded > 0 }.map(\.sentence)

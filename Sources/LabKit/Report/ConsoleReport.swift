@@ -4,9 +4,10 @@ import Base
 
 /// The closing text of a run.
 public enum ConsoleReport {
-    /// Of more trials only the worst are listed; run.json has all.
+    /// If there are more trials, only the worst are listed; run.json has all.
     private static let trialsShownMax = 10
 
+    /// Returns the closing text, followed by the paths in `files`.
     public static func render(_ report: RunReport, files: [String]) -> String {
         var text = "\n" + verdict(report) + "\n" + surroundings(report) + "\n\n"
         text += scenarios(report) + details(report)

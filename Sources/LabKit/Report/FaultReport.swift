@@ -2,11 +2,13 @@
 
 /// Trials of one kind of fault under load.
 public struct FailoverResult: Codable, Hashable, Sendable {
+    /// One injected fault and the recovery from it.
     public struct Trial: Codable, Hashable, Sendable {
+        /// The number of the trial.
         public var trial: Int
         /// The node that was hit.
         public var victim: String
-        /// Who led afterwards.
+        /// The leader after the fault.
         public var successor: String
         /// The longest stretch without an acknowledged write around the fault, over all connections.
         public var gapSeconds: Double
@@ -18,23 +20,26 @@ public struct FailoverResult: Codable, Hashable, Sendable {
         public var caughtUpSeconds: Double?
         /// From the fault until another node led; only where the old leader goes on answering clients.
         public var replacedSeconds: Double?
-        /// From the fault until another node found the leader gone, and until one led; as they said when asked.
+        /// The time from the fault until another node reported the leader gone, found by polling.
         public var detectedSeconds: Double?
+        /// The time from the fault until another node reported that it leads, found by polling.
         public var electedSeconds: Double?
-        /// From the fault until the new leader had committed something of its own; as it said when asked.
+        /// The time from the fault until the new leader had committed an entry of its own, found by polling.
         public var committedSeconds: Double?
         /// Terms that began between the fault and the end of the trial.
         public var elections: UInt64?
+        /// The outcomes of the trial's operations.
         public var counts: OperationCounts
 
-        /// How the time from the fault to the first answer divides; nil when no new leader was seen in that time. Seen
-        /// from outside, a phase may end before the one in front of it was noticed: it then counts as nothing.
+        /// The phases between the fault and the first answer; nil if no new leader was seen in that time.
+        ///
+        /// Polling may see a phase end before the previous one. That phase then has length zero.
         public var phases: [(name: String, seconds: Double)]? {
             guard let detectedSeconds, let electedSeconds, let firstSuccessSeconds,
                 max(detectedSeconds, electedSeconds) <= firstSuccessSeconds
             else { return nil }
             var moments = [("detect", detectedSeconds), ("elect", electedSeconds)]
-            // One that was noticed after the answer says nothing.
+            // Ignore a commit that was only noticed after the answer.
             let committed = committedSeconds.flatMap { $0 <= firstSuccessSeconds ? $0 : nil }
             if let committed { moments.append(("commit", committed)) }
             moments.append((committed == nil ? "commit and client" : "client", firstSuccessSeconds))
@@ -46,6 +51,7 @@ public struct FailoverResult: Codable, Hashable, Sendable {
             }
         }
 
+        /// Creates a trial without details of the election.
         public init(
             trial: Int, victim: String, successor: String, gapSeconds: Double, censored: Bool,
             firstSuccessSeconds: Double?, caughtUpSeconds: Double?, counts: OperationCounts
@@ -64,31 +70,43 @@ public struct FailoverResult: Codable, Hashable, Sendable {
     /// What was done to the leader: `kill` (SIGKILL), `pause` (SIGSTOP), `partition`, `partition-in`, `partition-out`,
     /// `graceful` (SIGTERM) or `disk-stall`.
     public var fault: String
+    /// The write rate offered during the trials.
     public var offeredPerSecond: Double
+    /// The result of each trial.
     public var trials: [Trial]
 
+    /// Creates a result from finished trials.
     public init(fault: String, offeredPerSecond: Double, trials: [Trial]) {
         self.fault = fault
         self.offeredPerSecond = offeredPerSecond
         self.trials = trials
     }
 
+    /// The write gaps of all trials, in seconds.
     public var gaps: Sample { Sample(trials.map(\.gapSeconds)) }
+    /// The seconds until another node led, for the trials that measured it.
     public var replacements: Sample { Sample(trials.compactMap(\.replacedSeconds)) }
+    /// The number of terms that began in all trials.
     public var elections: UInt64 { trials.reduce(0) { $0 + ($1.elections ?? 0) } }
+    /// The outcomes of operations, summed over all trials.
     public var counts: OperationCounts { trials.reduce(OperationCounts()) { $0 + $1.counts } }
+    /// Whether any trial's gap is only a lower bound.
     public var isCensored: Bool { trials.contains(where: \.censored) }
 }
 
-/// The reading back of everything that was acknowledged.
+/// The result of reading back all acknowledged writes.
 public struct VerificationResult: Codable, Hashable, Sendable {
+    /// The number of keys checked.
     public var keysChecked: UInt64
-    /// Acknowledged, but absent or replaced by something older.
+    /// The number of acknowledged keys that are absent or hold an older value.
     public var keysLost: UInt64
-    /// Present with bytes that nobody wrote.
+    /// The number of keys that hold bytes which nobody wrote.
     public var keysCorrupt: UInt64
+    /// The number of records checked.
     public var recordsChecked: UInt64
+    /// The number of acknowledged records that are missing.
     public var recordsLost: UInt64
+    /// The number of records with wrong content.
     public var recordsCorrupt: UInt64
     /// Records of one batch that appear twice.
     public var recordsDuplicated: UInt64
@@ -96,12 +114,15 @@ public struct VerificationResult: Codable, Hashable, Sendable {
     public var unknownFound: UInt64
     /// True when every node was stopped and started between the writing and the reading.
     public var afterRestart: Bool
+    /// The duration of the verification.
     public var seconds: Double
     /// The first few findings, for people.
     public var examples: [String]
 
+    /// The maximum number of examples kept.
     public static let examplesMax = 10
 
+    /// Creates a result with all counts at zero.
     public init(afterRestart: Bool) {
         keysChecked = 0
         keysLost = 0
@@ -116,9 +137,12 @@ public struct VerificationResult: Codable, Hashable, Sendable {
         examples = []
     }
 
+    /// The total of lost keys and records.
     public var lost: UInt64 { keysLost + recordsLost }
+    /// The total of corrupt keys and records.
     public var corrupt: UInt64 { keysCorrupt + recordsCorrupt }
 
+    /// Adds a finding to `examples` unless the list is full.
     public mutating func note(_ example: String) {
         if examples.count < VerificationResult.examplesMax {
             examples.append(example)

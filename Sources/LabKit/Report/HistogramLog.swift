@@ -3,7 +3,7 @@
 
 /// Rendering of run.hlog.
 public enum HistogramLog {
-    /// Nil for a run without latencies by the second.
+    /// Returns the log, or nil if the run has no per-interval latencies.
     public static func render(_ report: RunReport) -> String? {
         guard let series = report.series else { return nil }
         let start = OpenMetricsText.seconds(series.startedMilliseconds)

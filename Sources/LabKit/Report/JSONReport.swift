@@ -18,6 +18,8 @@ public enum JSONReport {
         }
     }
 
+    /// Returns the text of run.json.
+    /// - Throws: ``LabError`` if a value has no JSON form.
     public static func encode(_ report: RunReport) throws(LabError) -> String {
         let encoder = JSONEncoder()
         encoder.keyEncodingStrategy = .convertToSnakeCase
@@ -29,6 +31,8 @@ public enum JSONReport {
         }
     }
 
+    /// Parses the text of run.json.
+    /// - Throws: ``LabError`` if the text is not a report or has another schema.
     public static func decode(_ text: String) throws(LabError) -> RunReport {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase

@@ -1,13 +1,16 @@
-// The figures of a run while it goes on, as they stand now. Names and labels are those of run.om, so that one dashboard
-// serves a run under way and a stored one; a scenario's operation is not known yet, and no label.
+// The current metrics of a run in progress. Names and labels match run.om, so one dashboard serves live and stored
+// runs. The `op` label is missing, because a scenario's operation is not known yet.
 internal import Telemetry
 
-/// Counters and gauges of one run. Empty until it is known what is measured.
+/// The counters and gauges of one run. They are empty until `identity` is set.
 public struct LiveMetrics: Sendable {
     /// One value of one series.
     public struct Sample: Hashable, Sendable {
+        /// The metric name, including a suffix such as `_bucket`.
         public var name: String
+        /// The label values, by name.
         public var labels: [String: String]
+        /// The current value.
         public var value: Double
     }
 
@@ -34,15 +37,17 @@ public struct LiveMetrics: Sendable {
         var samples: [(suffix: String, labels: Labels, value: Double)] = []
     }
 
-    /// What is measured; nothing is shown without it.
+    /// The labels of every sample. No samples are exported while this is nil.
     public var identity: RunIdentity?
     private var scenarios: [Scenario] = []
     private var processes: [Process] = []
 
+    /// Creates an empty set of metrics.
     public init() {}
 
-    /// A scenario begins; the one before it is over. One that ran before goes on counting.
-    /// - Parameter loop: in an open one, latencies count from the due moment.
+    /// Ends the current scenario and begins another. A scenario that ran before keeps its counts.
+    ///
+    /// In an open loop, latencies count from the time at which an operation was due.
     public mutating func begin(_ scenario: String, loop: ScenarioResult.Loop?) {
         end()
         if let place = scenarios.firstIndex(where: { $0.name == scenario }) {
@@ -52,7 +57,7 @@ public struct LiveMetrics: Sendable {
         }
     }
 
-    /// The scenario under way is over.
+    /// Ends the current scenario.
     public mutating func end() {
         for place in scenarios.indices { scenarios[place].isActive = false }
     }
@@ -64,7 +69,7 @@ public struct LiveMetrics: Sendable {
         scenarios[place].latencies.merge(latencies)
     }
 
-    /// What a process uses now.
+    /// Sets the current CPU and memory use of a process.
     public mutating func set(_ process: String, processors: Double, residentBytes: UInt64) {
         let new = Process(name: process, processors: processors, residentBytes: residentBytes)
         if let place = processes.firstIndex(where: { $0.name == process }) {
@@ -74,7 +79,7 @@ public struct LiveMetrics: Sendable {
         }
     }
 
-    /// In the Prometheus text format 0.0.4.
+    /// The metrics in the Prometheus text format 0.0.4.
     public var text: String {
         var text = PrometheusText()
         for family in families {
@@ -84,7 +89,7 @@ public struct LiveMetrics: Sendable {
         return text.text
     }
 
-    /// The same values one by one.
+    /// The metrics as individual samples.
     public var samples: [Sample] {
         families.flatMap { family in
             family.samples.map { sample in

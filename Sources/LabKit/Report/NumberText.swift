@@ -2,7 +2,7 @@
 
 /// Texts of numbers for tables and progress lines.
 public enum NumberText {
-    /// `1 204 331`
+    /// Formats an integer in groups of three digits: `1 204 331`.
     public static func grouped(_ value: UInt64) -> String {
         let digits = String(value)
         var text = ""
@@ -37,7 +37,7 @@ public enum NumberText {
         return fixed(value, zeros + 2)
     }
 
-    /// With exactly `digits` digits after the point.
+    /// Formats a number with exactly `digits` digits after the point.
     public static func fixed(_ value: Double, _ digits: Int) -> String {
         guard value.isFinite, abs(value) < 1e15 else { return "–" }
         var scale = 1.0

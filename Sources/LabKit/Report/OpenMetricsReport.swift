@@ -1,5 +1,5 @@
-// run.om: the course of a run for a Prometheus that was not there. `promtool tsdb create-blocks-from openmetrics` turns
-// it into blocks; names and labels are those of run.prom, so that one dashboard serves both.
+// run.om: a run's time series, for backfilling Prometheus with `promtool tsdb create-blocks-from openmetrics`. Names
+// and labels match run.prom, so one dashboard serves both.
 internal import Telemetry
 
 /// Rendering of run.om.
@@ -22,7 +22,7 @@ public enum OpenMetricsReport {
         var points: [ScenarioPoint]
     }
 
-    /// Nil for a run without a series.
+    /// Returns the OpenMetrics text, or nil for a run without a series.
     public static func render(_ report: RunReport) -> String? {
         guard let series = report.series else { return nil }
         var text = OpenMetricsText()

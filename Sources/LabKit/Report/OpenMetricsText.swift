@@ -1,6 +1,6 @@
-// The one writer of OpenMetrics 1.0 with timestamps: what Prometheus takes as history. Unlike the text format 0.0.4 a
-// counter's family has no `_total`, times are in seconds, and the text ends with `# EOF`. Samples of one series must
-// come together and in the order of time.
+// Writes OpenMetrics 1.0 with timestamps, the format for backfilling Prometheus. Unlike in the text format 0.0.4, a
+// counter's family has no `_total`, times are in seconds, and the text ends with `# EOF`. The samples of a series must
+// be adjacent and in time order.
 internal import Telemetry
 
 /// Builds one OpenMetrics text.
@@ -13,7 +13,6 @@ struct OpenMetricsText {
 
     private var body = ""
 
-    /// With the line that ends it.
     var text: String { body + "# EOF\n" }
 
     /// - Parameter name: ends with the unit, if there is one.

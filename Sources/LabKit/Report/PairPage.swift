@@ -3,6 +3,7 @@
 
 /// Rendering of a page with two runs.
 public enum PairPage {
+    /// Returns an HTML page that shows `first` as run A and `second` as run B.
     public static func render(_ first: RunReport, _ second: RunReport) -> String {
         let runs = [first, second]
         var text =

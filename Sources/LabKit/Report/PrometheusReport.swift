@@ -1,12 +1,12 @@
-// run.prom: the report as Prometheus text 0.0.4. Identity labels stand on every sample and have few values each; what
-// is particular to one run stands on loadgen_run_info only. Metric names are a promise to dashboards: add, don't
-// rename.
+// run.prom: the report as Prometheus text 0.0.4. Every sample has the low-cardinality identity labels; labels unique to
+// a run appear only on loadgen_run_info. Dashboards depend on the metric names: add, don't rename.
 internal import Telemetry
 
 /// Rendering of run.prom.
 public enum PrometheusReport {
     typealias Labels = [(name: String, value: String)]
 
+    /// Returns the report in the Prometheus text format.
     public static func render(_ report: RunReport) -> String {
         var text = PrometheusText()
         let identity = report.identity.labels

@@ -3,16 +3,17 @@
 import Base
 internal import Telemetry
 
-/// What one offered rate led to.
+/// The measurements at one offered rate.
 public struct RatePoint: Codable, Hashable, Sendable {
     /// Operations that were due, per second. A record of a batch is an operation.
     public var offeredPerSecond: Double
     /// Operations that were done inside the window, per second.
     public var achievedPerSecond: Double
+    /// The length of the measured window.
     public var windowSeconds: Double
-    /// Of everything that was due inside the window, failed or not: what was given up counts with the time it waited.
+    /// The response times of all operations due in the window, failed or not. An abandoned one counts with its wait.
     public var response: LatencySummary
-    /// Of everything that was due inside the window.
+    /// The outcomes of all operations due in the window.
     public var counts: OperationCounts
     /// Operations by which the queue grew in a second.
     public var backlogPerSecond: Double
@@ -26,6 +27,7 @@ public struct RatePoint: Codable, Hashable, Sendable {
     /// Whether the rate was kept, within the objective and without a growing queue.
     public var isSustained: Bool { misses.isEmpty }
 
+    /// Creates a point that has not yet been checked against an objective.
     public init(
         offeredPerSecond: Double, achievedPerSecond: Double, windowSeconds: Double, response: LatencySummary,
         counts: OperationCounts, backlogPerSecond: Double, latenessP99Seconds: Double
@@ -40,17 +42,18 @@ public struct RatePoint: Codable, Hashable, Sendable {
     }
 }
 
-/// Points of one workload, and the one that matters.
+/// The measurements of one workload at several offered rates.
 public struct RateCurve: Codable, Hashable, Sendable {
-    /// `kv_write` or `produce`.
+    /// The workload: `kv_write` or `produce`.
     public var workload: String
-    /// As it was asked for: `p99<10ms,errors<0.1%`.
+    /// The objective as the user wrote it, such as `p99<10ms,errors<0.1%`.
     public var objective: String
-    /// In the order in which they were measured.
+    /// The points, in the order of measurement.
     public var points: [RatePoint] = []
-    /// Of a search: the highest rate that kept the objective, confirmed; nil when none did.
+    /// The highest rate that a search confirmed to meet the objective; nil if there is none.
     public var sustained: RatePoint?
 
+    /// Creates a curve without points.
     public init(workload: String, objective: String) {
         self.workload = workload
         self.objective = objective
@@ -64,8 +67,7 @@ public struct RateCurve: Codable, Hashable, Sendable {
         }
     }
 
-    /// The rate that was asked for. A search has none until it is confirmed: its points lie where it looked, and a knee
-    /// among them means nothing.
+    /// The confirmed rate, or a sweep's knee. A search's points lie only where it probed, so their knee means nothing.
     func answer(isSearch: Bool) -> RatePoint? { sustained ?? (isSearch ? nil : knee) }
 }
 
@@ -75,7 +77,7 @@ extension RateCurve {
     private static let barMax = 32
     private static let eighthRootOfTen = 1.333_521_432
 
-    /// A line for each rate, the least first, and the answer.
+    /// Returns a table of the rates in ascending order, followed by the conclusion.
     public func text(isSearch: Bool) -> String {
         var table = TextTable(
             ["offered/s", "done/s", "p50", "p99", "p99.9", "max ms", "backlog/s", "own lag p99", "", "p99, log scale"],
@@ -127,7 +129,7 @@ extension RateCurve {
 // MARK: Prometheus
 
 extension RateCurve {
-    /// The rates themselves are values, not labels: a label that takes any number would never end.
+    /// Rates are exported as values, because a label would have unbounded cardinality.
     func render(_ identity: [(name: String, value: String)], isSearch: Bool, _ text: inout PrometheusText) {
         let labels = identity + [("workload", workload)]
         if sustained != nil || !isSearch {

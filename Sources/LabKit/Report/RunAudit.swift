@@ -1,11 +1,11 @@
-// Whether a stored run can be believed: its files are those that were written, and its numbers keep the rules by which
-// LoadGen makes them. Reads only.
+// Audits a stored run without changing it: its files must match their checksums, and its numbers must follow LoadGen's
+// measurement rules.
 internal import Foundation
 internal import Glibc
 
 /// Checksums of a run's files, as `sha256sum --check` reads them.
 public enum RunChecksums {
-    /// Of their file in the folder of a run.
+    /// The name of the checksum file in a run's folder.
     public static let name = "SHA256SUMS"
 
     static func exist(in folder: String) -> Bool { access(folder + "/" + name, F_OK) == 0 }
@@ -22,7 +22,7 @@ public enum RunChecksums {
         try RunFiles.replace(path, with: (stay.map(String.init) + [sums.text]).joined(separator: "\n") + "\n")
     }
 
-    /// Whether all files are as they were written. It voids nothing when nobody can say so.
+    /// Verifies the checksums. If they can't be verified, the result is only a warning.
     static func check(folder: String) -> Check {
         func unknown(_ why: String) -> Check { Check("checksums", passed: false, detail: why, voidsRun: false) }
         guard exist(in: folder) else {
@@ -42,11 +42,10 @@ public enum RunChecksums {
 
 /// The rules that a stored run has to keep.
 public enum RunAudit {
-    /// Rounding of stored numbers.
+    /// Allows for the rounding of stored numbers.
     private static let tolerance = 1e-6
 
-    /// One check for each rule, of the files and of the numbers.
-    /// - Parameter folder: of the run; nil when only its run.json is at hand.
+    /// Returns one check per rule. Pass the run's folder to verify its checksums, or nil if only run.json is available.
     public static func checks(_ report: RunReport, folder: String?) -> [Check] {
         func rule(_ name: String, _ truth: String, _ problems: [String]) -> Check {
             Check(name, passed: problems.isEmpty, detail: problems.first ?? truth)
@@ -75,7 +74,7 @@ public enum RunAudit {
 
     private static func wrongRate(_ result: ScenarioResult) -> String? {
         guard result.windowSeconds > 0 else { return "\(result.scenario) has no window" }
-        // Of an open loop those are counted that were due in the window, and its rate is of those that ended in it.
+        // An open loop counts operations due in the window, but its rate uses those that completed in it.
         guard result.loop != .open else { return nil }
         let rate = Double(result.counts.ok) / result.windowSeconds
         guard abs(rate - result.operationsPerSecond) > tolerance * max(rate, 1) else { return nil }

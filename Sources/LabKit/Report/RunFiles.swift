@@ -11,8 +11,9 @@ public enum RunFiles {
     }
 
     /// Writes every form of a report that has just been made, and adds it to the history of `results`.
-    /// - Parameter metrics: further families for run.prom and latest.prom, in Prometheus' text format.
-    /// - Returns: the paths of the run's own files, the one for people first.
+    ///
+    /// `metrics` holds further families for run.prom and latest.prom, in the Prometheus text format.
+    /// - Returns: the paths of the run's own files, report.html first.
     public static func write(
         _ report: RunReport, results: String, metrics: String = ""
     ) throws(LabError) -> [String] {
@@ -24,9 +25,10 @@ public enum RunFiles {
         return paths
     }
 
-    /// Writes the files of a stored run again. Its run.json and run.prom stay as they are: the run may only now come to
-    /// its end and replace them, and run.prom may hold families that no report has. Their checksums stay too, and a run
-    /// without any gets none.
+    /// Regenerates the files of a stored run.
+    ///
+    /// An existing run.json and run.prom are kept: the run may be replacing them right now, and run.prom may hold
+    /// families that the report lacks. Their checksums are kept too. A run without checksums gets none.
     /// - Returns: the paths written.
     public static func writeAgain(_ report: RunReport, folder: String) throws(LabError) -> [String] {
         let kept = ["run.json", "run.prom"].filter { FileManager.default.fileExists(atPath: folder + "/" + $0) }
@@ -60,7 +62,7 @@ public enum RunFiles {
         return paths
     }
 
-    /// Writes what is made from the history of all runs: `index.html` and `history.om`.
+    /// Writes `index.html` and `history.om` from the history of all runs.
     public static func writeIndex(results: String) throws(LabError) {
         let entries = RunHistory.read(results: results)
         try replace(results + "/history.om", with: RunHistory.openMetrics(entries))

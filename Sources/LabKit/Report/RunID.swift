@@ -1,10 +1,11 @@
 // The name of a run: sortable by time, greppable, safe as a file name.
 import Base
 
-/// `<UTC>-<commit7>[-dirty]-<suite>-<backend>-<allocator>-<two base-32 digits>`
+/// Names runs as `<UTC>-<commit7>[-dirty]-<suite>-<backend>-<allocator>-<two base-32 digits>`.
 public enum RunID {
     private static let digits = Array("abcdefghijklmnopqrstuvwxyz234567")
 
+    /// Returns the name of a run. `seed` determines the last two digits.
     public static func make(
         started: WallTime, environment: RunEnvironment, suite: String, backend: String, allocator: String, seed: UInt64
     ) -> String {

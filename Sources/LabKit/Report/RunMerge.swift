@@ -4,15 +4,16 @@ import Base
 
 /// When a generator met the others, by its own clock.
 public struct GeneratorMeeting: Codable, Hashable, Sendable {
-    /// Drawn by the first generator; no other meeting has it.
+    /// The meeting's unique identifier, chosen at random by the first generator.
     public var id: String
     /// The name under which they met, which the user chose and may choose again.
     public var name: String
-    /// How many met, this one counted.
+    /// The number of generators that met, including this one.
     public var generators: Int
-    /// Since 1970. All of them saw the same event, so what differs are their clocks.
+    /// The time of the meeting, since 1970. All generators saw the same event, so differences show clock skew.
     public var metMilliseconds: Int64
 
+    /// Records a meeting of generators.
     /// - Parameters:
     ///   - id: the same for all that met.
     ///   - name: the user's word for the meeting.
@@ -28,7 +29,7 @@ public struct GeneratorMeeting: Codable, Hashable, Sendable {
 
 extension LatencySummary {
     /// The latencies of several generators as if one had measured them all.
-    /// - Throws: when one of them holds no histogram.
+    /// - Throws: ``LabError`` if a part's histogram is missing, malformed or coarse.
     public static func merged(_ parts: [LatencySummary]) throws(LabError) -> LatencySummary {
         var all = LatencyHistogram()
         for part in parts where part.count > 0 {
@@ -42,7 +43,7 @@ extension LatencySummary {
             all.merge(histogram)
         }
         var merged = LatencySummary(all)
-        // The histograms' text has no place for these, which are exact.
+        // The encoded histograms lack these exact values.
         merged.sum = parts.reduce(0) { $0 + $1.sum }
         merged.mean = merged.count > 0 ? merged.sum / Double(merged.count) : 0
         merged.minimum = parts.filter { $0.count > 0 }.map(\.minimum).min() ?? 0
@@ -56,15 +57,15 @@ extension LatencySummary {
     }
 }
 
-/// Makes one run of those that several generators measured at the same time.
+/// Merges the runs that several generators measured at the same time.
 public enum RunMerge {
-    /// Of the time of the slowest, in which all must have run.
+    /// All generators must overlap for this share of the longest one's time.
     private static let sharedMin = 0.8
-    /// What a busy machine adds to the moment at which a generator sees the others.
+    /// The tolerated clock difference. A busy machine can delay the moment at which a generator sees the others.
     private static let clockSecondsMax = 0.1
 
     /// Adds what several generators measured to `merged`, which keeps its own identity and environment.
-    /// - Throws: a sentence about what can't be merged.
+    /// - Throws: ``LabError`` with the reason why the runs can't be merged.
     public static func add(_ parts: [RunReport], to merged: inout RunReport) throws(LabError) {
         guard let first = parts.first, parts.count > 1 else { throw LabError("a merge needs two runs or more") }
         guard parts.allSatisfy({ $0.curve == nil && $0.failover == nil && $0.chaos == nil }) else {
@@ -96,7 +97,7 @@ public enum RunMerge {
         }
     }
 
-    /// Those that met must all be here, and nobody else.
+    /// If generators met, the parts must be exactly the runs of that meeting.
     private static func checkMeetings(_ parts: [RunReport]) throws(LabError) {
         let meetings = parts.compactMap(\.meeting)
         guard let first = meetings.first else { return }
@@ -117,7 +118,7 @@ public enum RunMerge {
         var row = rows[0]
         row.clients = rows.reduce(0) { $0 + $1.clients }
         row.counts = rows.reduce(OperationCounts()) { $0 + $1.counts }
-        // Whoever needed longer did nothing in the rest of the others' time that is left out.
+        // Use the longest window. A generator with a shorter one counts as idle for the rest.
         row.windowSeconds = rows.map(\.windowSeconds).max() ?? 0
         func total(_ value: (ScenarioResult) -> Double) -> Double {
             rows.reduce(0) { $0 + value($1) * $1.windowSeconds } / max(row.windowSeconds, 1e-9)
@@ -131,7 +132,7 @@ public enum RunMerge {
         return row
     }
 
-    /// Each check once: failed when it failed anywhere, in the words of the first generator where it did.
+    /// Merges checks by name. A check fails if it failed anywhere, with the detail of the first most severe failure.
     private static func checks(_ parts: [RunReport]) -> [Check] {
         var order: [String] = []
         var found: [String: Check] = [:]
@@ -207,7 +208,7 @@ public enum RunMerge {
             detail: "the generators' clocks differ by at most \(NumberText.milliseconds(seconds)) ms", voidsRun: false)
     }
 
-    /// The course of all scenarios: what happened in the n-th second of each generator.
+    /// Merges the time series by combining the n-th interval of each generator.
     private static func series(_ parts: [RunReport]) -> RunSeries? {
         let all = parts.compactMap(\.series)
         guard let first = all.first, all.count == parts.count else { return nil }

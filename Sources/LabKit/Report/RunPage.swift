@@ -3,6 +3,7 @@
 
 /// Rendering of report.html.
 public enum RunPage {
+    /// Returns the run as a self-contained HTML page.
     public static func render(_ report: RunReport) -> String {
         var text = "<h1>\(Page.escaped(report.name ?? report.suite)) · \(Page.escaped(report.started.day))</h1>\n"
         text += verdict(report)
@@ -55,7 +56,7 @@ public enum RunPage {
         return text + "</div>\n"
     }
 
-    /// The first line is the sentence; what follows are the servers' logs.
+    /// The first line of `text` is the error message; the rest is the servers' logs.
     private static func failure(_ text: String) -> String {
         let lines = text.split(separator: "\n", maxSplits: 1)
         let sentence = "<p>\(Page.escaped(String(lines.first ?? "")))</p>"

@@ -3,9 +3,12 @@
 
 /// One run of LoadGen.
 public struct RunReport: Codable, Hashable, Sendable {
+    /// The schema that this version reads and writes.
     public static let schemaName = "strata.run/1"
 
+    /// How a run ended.
     public enum State: String, Codable, Hashable, Sendable {
+        /// The run reached its planned end.
         case complete
         /// Interrupted by the user; what was measured until then is kept.
         case aborted
@@ -13,38 +16,56 @@ public struct RunReport: Codable, Hashable, Sendable {
         case failed
     }
 
+    /// The name of this report's schema.
     public var schema: String
+    /// The identifier of the run; see ``RunID``.
     public var run: String
+    /// The suite that ran, such as `search`.
     public var suite: String
+    /// The name that the user gave the run, if any.
     public var name: String?
+    /// How the run ended.
     public var state: State
     /// What went wrong, when `state` is `failed`.
     public var failure: String?
+    /// The command line, starting with the program.
     public var command: [String]
-    /// ISO 8601, UTC.
+    /// The start time in ISO 8601, UTC.
     public var started: String
+    /// The duration of the whole run.
     public var seconds: Double
+    /// The random seed of the run.
     public var seed: UInt64
+    /// The number of nodes in the cluster.
     public var nodes: Int
+    /// The configuration that was measured.
     public var identity: RunIdentity
+    /// The machine, toolchain and commit of LoadGen.
     public var environment: RunEnvironment
-    /// The program of servers that LoadGen did not start; nil for those of its own, which are built with it.
+    /// The build of external servers; nil if LoadGen started the servers, which then share its build.
     public var servers: ServerBuild?
+    /// The disk's own time for a durable write, if measured.
     public var floor: DiskFloor?
     /// Timer, loopback and memcpy; nil when LoadGen did not start the servers, and in runs of older versions.
     public var machineFloors: MachineFloors?
+    /// The checks that decide whether the run is valid, and its warnings.
     public var checks: [Check]
+    /// The result of each scenario.
     public var scenarios: [ScenarioResult]
+    /// The failover trials, if any ran.
     public var failover: FailoverResult?
+    /// The faults and the final state of a chaos run.
     public var chaos: ChaosResult?
+    /// The result of reading back the acknowledged writes, if the run did so.
     public var verification: VerificationResult?
-    /// Second by second; nil in runs of before.
+    /// The time series of the run; nil in runs of older versions.
     public var series: RunSeries?
-    /// Of a search or a sweep.
+    /// The rates that a search or a sweep measured.
     public var curve: RateCurve?
-    /// Of one generator among several.
+    /// The meeting with other generators, if this was one of several.
     public var meeting: GeneratorMeeting?
 
+    /// Creates a report without measurements, in the state `complete`.
     public init(
         run: String, suite: String, name: String?, command: [String], started: WallTime, seed: UInt64, nodes: Int,
         identity: RunIdentity, environment: RunEnvironment
@@ -70,13 +91,13 @@ public struct RunReport: Codable, Hashable, Sendable {
         state == .complete && !checks.contains { $0.voidsRun && !$0.passed }
     }
 
-    /// How many measurements it holds; grows while a run goes on.
+    /// The number of scenarios and rates measured so far.
     public var measurements: Int { scenarios.count + (curve?.points.count ?? 0) }
 
-    /// Whether it looked for the highest rate that keeps an objective; a sweep only measures a curve.
+    /// Whether the run searched for the highest rate that meets an objective. A sweep only measures a curve.
     var isSearch: Bool { suite == "search" }
 
-    /// What a recorded scenario was, for people, and its loop; both nil when nothing says so.
+    /// Returns the title and loop of a recorded scenario; each is nil if unknown.
     func facts(of series: ScenarioSeries) -> (title: String?, loop: ScenarioResult.Loop?) {
         if let result = scenarios.first(where: { $0.scenario == series.scenario }) {
             return (result.title, series.loop ?? result.loop)
@@ -92,20 +113,28 @@ public struct RunReport: Codable, Hashable, Sendable {
     }
 }
 
-/// The position of every switch: labels on each number. Each has few possible values.
+/// The option values that label every measurement. Each option has few possible values.
 public struct RunIdentity: Codable, Hashable, Sendable {
+    /// The name of the host.
     public var host: String
+    /// The disk I/O backend.
     public var backend: String
+    /// The memory allocator.
     public var allocator: String
+    /// The durability that the servers promise for acknowledged writes.
     public var durability: String
+    /// Where clients and servers run; begins with `colocated` if they share a machine.
     public var topology: String
+    /// The storage engine.
     public var engine: String
+    /// The transport between nodes.
     public var transport: String
-    /// What the disks were made to do wrong; nil in an honest run.
+    /// The injected disk fault; nil in a normal run.
     public var fault: String?
     /// `tls`, or `full` for TLS with a user's permissions; nil without security.
     public var security: String?
 
+    /// Creates an identity without a security label.
     public init(
         host: String, backend: String, allocator: String, durability: String, topology: String, engine: String,
         transport: String, fault: String? = nil
@@ -120,7 +149,7 @@ public struct RunIdentity: Codable, Hashable, Sendable {
         self.fault = fault
     }
 
-    /// In the order in which they are printed.
+    /// The options as labels, in printing order.
     public var labels: [(name: String, value: String)] {
         [
             ("host", host), ("backend", backend), ("allocator", allocator), ("durability", durability),
@@ -133,12 +162,14 @@ public struct RunIdentity: Codable, Hashable, Sendable {
     }
 }
 
-/// Which program servers run, as they say themselves.
+/// The build that the servers report.
 public struct ServerBuild: Codable, Hashable, Sendable {
+    /// The servers' version, such as `0.15.0`.
     public var version: String
-    /// With `+` when later changes may be in it; empty when unknown.
+    /// The commit, with `+` if the build may include later changes; empty when unknown.
     public var commit: String
 
+    /// Creates a build description from the reported values.
     public init(version: String, commit: String) {
         self.version = version
         self.commit = commit
@@ -148,10 +179,11 @@ public struct ServerBuild: Codable, Hashable, Sendable {
     var text: String { "strata \(version)" + (commit.isEmpty ? "" : " (commit \(commit))") }
 }
 
-/// One rule of honesty, as a fact about this run.
+/// The result of checking one validity rule on a run.
 public struct Check: Codable, Hashable, Sendable {
-    /// snake_case; a closed set.
+    /// The name of the check, in snake_case, from a fixed set.
     public var check: String
+    /// Whether the run met the rule.
     public var passed: Bool
     /// What was found, for people.
     public var detail: String
@@ -166,6 +198,7 @@ public struct Check: Codable, Hashable, Sendable {
     /// Whether it failed and is more than a warning. A missed threshold counts, although the run stays valid.
     var isFailure: Bool { !passed && (voidsRun || isAboutData || check == Check.threshold) }
 
+    /// Creates the result of a check. By default, a failure makes the run invalid.
     public init(_ check: String, passed: Bool, detail: String, voidsRun: Bool = true, isAboutData: Bool = false) {
         self.check = check
         self.passed = passed
@@ -175,16 +208,18 @@ public struct Check: Codable, Hashable, Sendable {
     }
 }
 
-/// How operations ended. Every operation is in exactly one of the first three.
+/// The outcomes of operations. Each operation counts in exactly one of `ok`, `error` and `unknown`.
 public struct OperationCounts: Codable, Hashable, Sendable {
+    /// Operations that succeeded.
     public var ok: UInt64
-    /// Certainly not done.
+    /// Operations that certainly had no effect.
     public var error: UInt64
-    /// May have been done or not: no answer, or a broken connection.
+    /// Operations that may or may not have taken effect: no answer came, or the connection broke.
     public var unknown: UInt64
     /// Further attempts; they belong to an operation that is counted once above.
     public var retries: UInt64
 
+    /// Creates counts that default to zero.
     public init(ok: UInt64 = 0, error: UInt64 = 0, unknown: UInt64 = 0, retries: UInt64 = 0) {
         self.ok = ok
         self.error = error
@@ -192,6 +227,7 @@ public struct OperationCounts: Codable, Hashable, Sendable {
         self.retries = retries
     }
 
+    /// Adds two sets of counts, field by field.
     public static func + (left: OperationCounts, right: OperationCounts) -> OperationCounts {
         OperationCounts(
             ok: left.ok + right.ok, error: left.error + right.error, unknown: left.unknown + right.unknown,
@@ -201,6 +237,7 @@ public struct OperationCounts: Codable, Hashable, Sendable {
 
 /// What one scenario measured.
 public struct ScenarioResult: Codable, Hashable, Sendable {
+    /// How a scenario paces its operations.
     public enum Loop: String, Codable, Hashable, Sendable {
         /// Each client waits for its answer before it sends again: only service times, which say nothing about waiting.
         case closed
@@ -210,28 +247,34 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
         case inProcess = "in_process"
     }
 
+    /// The name of the scenario, such as `kv_write`.
     public var scenario: String
     /// What one operation is: put, get, produce.
     public var operation: String
     /// One line for people: size, batch, acks.
     public var title: String
+    /// How the operations were paced.
     public var loop: Loop
+    /// The number of concurrent clients.
     public var clients: Int
     /// Length of the common window in which completions were counted; warm-up excluded.
     public var windowSeconds: Double
+    /// The outcomes of the window's operations.
     public var counts: OperationCounts
     /// Operations completed inside the window, per second. One record is one operation, batched or not.
     public var operationsPerSecond: Double
+    /// Payload bytes completed inside the window, per second.
     public var payloadBytesPerSecond: Double
     /// Planned rate; open loop only.
     public var offeredPerSecond: Double?
-    /// From the intended start; open loop only.
+    /// The latencies from the intended start; open loop only.
     public var response: LatencySummary?
-    /// From the send. For batches: of the batch.
+    /// The latencies from the send. A batch is timed as a whole.
     public var service: LatencySummary?
     /// What an operation cost the servers; nil when unknown, and in runs of older versions.
     public var cost: OperationCost?
 
+    /// Creates a result without latencies or costs.
     public init(
         scenario: String, operation: String, title: String, loop: Loop, clients: Int, windowSeconds: Double,
         counts: OperationCounts, operationsPerSecond: Double, payloadBytesPerSecond: Double
@@ -249,7 +292,7 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
 }
 
 extension RunReport {
-    /// Gives the run its name from what is known of it now. Once the files are written it must not change any more.
+    /// Sets `run` from the report's current fields. The name must not change after the files are written.
     public mutating func nameRun(started: WallTime) {
         run = RunID.make(
             started: started, environment: environment, suite: name ?? suite, backend: identity.backend,

@@ -1,43 +1,46 @@
-// How a run went, second by second: what each scenario got done, how long it took, what the processes used, and when a
-// fault was on. Figures are drawn from it; a scenario's result never is, as warm-up is in it too. However long a run
-// is, a series keeps at most `pointsMax` points: beyond that each two neighbours become one, and those that follow are
-// as long as these.
+// The time series of a run: throughput and latency per scenario, resource use per process, and faults. Figures use the
+// series; scenario results don't, because the series include warm-up. A series keeps at most `pointsMax` points. Beyond
+// that, neighbours are merged in pairs, and later points grow to the same length.
 
-/// The course of one run. All times in seconds since `startedMilliseconds`.
+/// The time series of one run. All times are in seconds since `startedMilliseconds`.
 public struct RunSeries: Codable, Hashable, Sendable {
-    /// Of one scenario or one process.
+    /// The maximum number of points per scenario or process.
     public static let pointsMax = 600
 
-    /// Since 1970-01-01T00:00:00Z.
+    /// The start of the run, since 1970-01-01T00:00:00Z.
     public var startedMilliseconds: Int64
-    /// In the order in which they ran.
+    /// The series of the scenarios, in the order in which they ran.
     public var scenarios: [ScenarioSeries] = []
+    /// The resource use of each process.
     public var processes: [ProcessSeries] = []
+    /// The periods in which a fault was active.
     public var faults: [FaultBand] = []
 
+    /// Creates an empty series.
     public init(started: WallTime) {
         startedMilliseconds = started.milliseconds
     }
 
-    /// The first points that say how long all are to be: enough that a few odd ones don't matter.
+    /// The number of leading points that set the interval length: enough that a few outliers don't matter.
     fileprivate static let stepPoints = 9
 
-    /// How long a new point is to become; 0 while none had to be joined, as a halved series never has fewer than half
-    /// of its points again.
-    /// - Parameter lengths: of its first points.
+    /// Returns the target length of a new point: the median of `lengths`, which are those of the leading points.
+    /// Returns 0 below half of `pointsMax`, because such a series has never been halved.
     fileprivate static func step(_ count: Int, _ lengths: [Double]) -> Double {
         count < pointsMax / 2 ? 0 : Sample(lengths).median ?? 0
     }
 }
 
-/// A stretch of time in which something was done to the cluster.
+/// A period in which a fault was active.
 public struct FaultBand: Codable, Hashable, Sendable {
-    /// What was done, and to whom.
+    /// The fault and its target.
     public var fault: String
+    /// When the fault began.
     public var fromSeconds: Double
-    /// When it was undone.
+    /// When the fault ended.
     public var untilSeconds: Double
 
+    /// Creates a band from times since the start of the run.
     public init(fault: String, fromSeconds: Double, untilSeconds: Double) {
         self.fault = fault
         self.fromSeconds = fromSeconds
@@ -47,18 +50,22 @@ public struct FaultBand: Codable, Hashable, Sendable {
 
 /// What clients saw of one scenario, warm-up included.
 public struct ScenarioSeries: Codable, Hashable, Sendable {
+    /// The name of the scenario.
     public var scenario: String
-    /// What its latencies count from: the due moment in an open loop, else the send. Nil when only the result says so.
+    /// The scenario's loop; nil if only its result records it. Latencies count from the due time in an open loop,
+    /// otherwise from the send.
     public var loop: ScenarioResult.Loop?
+    /// The intervals, oldest first.
     public private(set) var points: [ScenarioPoint] = []
 
+    /// Creates an empty series for a scenario.
     public init(scenario: String, loop: ScenarioResult.Loop? = nil) {
         self.scenario = scenario
         self.loop = loop
     }
 
-    /// Adds the newest interval. It becomes part of the one before it when it is shorter than a quarter of a second, or
-    /// when that one is still shorter than the others.
+    /// Adds the newest interval. It is merged into the previous one if it is shorter than 0.25 s, or if the previous
+    /// one is still shorter than the others.
     public mutating func append(_ point: ScenarioPoint) {
         let step = RunSeries.step(points.count, points.prefix(RunSeries.stepPoints).map(\.seconds))
         if let last = points.last, point.seconds < 0.25 || last.seconds + point.seconds / 2 < step {
@@ -72,20 +79,26 @@ public struct ScenarioSeries: Codable, Hashable, Sendable {
 
 /// One interval of a scenario.
 public struct ScenarioPoint: Codable, Hashable, Sendable {
+    /// The start of the interval, since the start of the run.
     public var fromSeconds: Double
-    /// Its length.
+    /// The length of the interval.
     public var seconds: Double
-    /// Operations that ended in it.
+    /// Operations that succeeded in the interval.
     public var ok: UInt64
+    /// Operations that failed without effect in the interval.
     public var error: UInt64
+    /// Operations that ended with an unknown outcome in the interval.
     public var unknown: UInt64
-    /// Nil when nothing ended, or the scenario times nothing.
+    /// The median latency; nil if no operation was timed.
     public var p50Seconds: Double?
+    /// The 99th percentile of the latency; nil if no operation was timed.
     public var p99Seconds: Double?
+    /// The longest latency; nil if no operation was timed.
     public var maximumSeconds: Double?
     /// All latencies of the interval in nanoseconds, as ``LatencyHistogram/encoded`` gives them.
     public var histogram: String?
 
+    /// Creates a point from the outcomes and latencies of an interval.
     public init(fromSeconds: Double, seconds: Double, counts: OperationCounts, latencies: LatencyHistogram) {
         self.fromSeconds = fromSeconds
         self.seconds = seconds
@@ -95,10 +108,12 @@ public struct ScenarioPoint: Codable, Hashable, Sendable {
         set(latencies)
     }
 
+    /// The end of the interval.
     public var untilSeconds: Double { fromSeconds + seconds }
+    /// The rate of successful operations.
     public var perSecond: Double { seconds > 0 ? Double(ok) / seconds : 0 }
 
-    /// Nil when there is none, or it can't be read.
+    /// The decoded histogram; nil if it is missing or malformed.
     public var latencies: LatencyHistogram? {
         guard let histogram else { return nil }
         return try? LatencyHistogram(encoded: histogram)
@@ -125,15 +140,18 @@ public struct ScenarioPoint: Codable, Hashable, Sendable {
     }
 }
 
-/// What one process used.
+/// The CPU and memory use of one process over time.
 public struct ProcessSeries: Codable, Hashable, Sendable {
+    /// The resource use in one interval.
     public struct Point: Codable, Hashable, Sendable {
         /// The end of the interval.
         public var atSeconds: Double
-        /// 1 is one processor, fully busy.
+        /// The CPU use, where 1 is one fully busy processor.
         public var processors: Double
+        /// The resident memory; for merged intervals, the maximum.
         public var residentBytes: UInt64
 
+        /// Creates a point for the interval that ends at `atSeconds`.
         public init(atSeconds: Double, processors: Double, residentBytes: UInt64) {
             self.atSeconds = atSeconds
             self.processors = processors
@@ -143,13 +161,15 @@ public struct ProcessSeries: Codable, Hashable, Sendable {
 
     /// `client`, or the name of a node.
     public var process: String
+    /// The intervals, oldest first.
     public private(set) var points: [Point] = []
 
+    /// Creates an empty series for a process.
     public init(process: String) {
         self.process = process
     }
 
-    /// Adds the newest interval, as part of the one before it while that one is still shorter than the others.
+    /// Adds the newest interval, merging it into the previous one while that is shorter than the others.
     public mutating func append(_ point: Point) {
         let step = RunSeries.step(points.count, Self.lengths(points.prefix(RunSeries.stepPoints + 1)))
         if let last = points.last, let length = Self.lengths(points.suffix(2)).last {
@@ -168,7 +188,7 @@ public struct ProcessSeries: Codable, Hashable, Sendable {
         points = measured.halved(Self.joined).map(\.0)
     }
 
-    /// From each point to the next.
+    /// The seconds between consecutive points.
     private static func lengths(_ points: ArraySlice<Point>) -> [Double] {
         zip(points, points.dropFirst()).map { $1.atSeconds - $0.atSeconds }
     }
@@ -187,7 +207,7 @@ public struct ProcessSeries: Codable, Hashable, Sendable {
 }
 
 extension Array {
-    /// Each two neighbours as one; a last single one stays.
+    /// Merges neighbours in pairs. An odd last element stays as it is.
     fileprivate func halved(_ join: (Element, Element) -> Element) -> [Element] {
         stride(from: 0, to: count, by: 2).map { $0 + 1 < count ? join(self[$0], self[$0 + 1]) : self[$0] }
     }

@@ -1,17 +1,17 @@
-// Whether a scenario went on as it began. A store that falls behind, a cache that still fills or a log that grows makes
-// the mean of a window a number that no later window has.
+// Checks that a scenario's rate was steady. If a store falls behind, a cache is still filling or a log grows, the mean
+// of one window doesn't predict later windows.
 
 extension RunSeries {
-    /// Seconds behind the warm-up that a trend needs.
+    /// The minimum number of intervals after the warm-up that a trend needs.
     private static let pointsMin = 5
-    /// Of the level, over the whole window; in either direction.
+    /// The tolerated drift over the whole window, up or down, as a share of the median rate.
     private static let driftShareMax = 0.1
 
-    /// Holds the course of the rates of closed and open loops against a level line.
+    /// Checks the rates of closed and open loops for drift.
     /// - Parameters:
-    ///   - scenarios: those that were measured.
-    ///   - warmupSeconds: in front of each, which don't count.
-    /// - Returns: nil when all were too short to say.
+    ///   - scenarios: the measured scenarios.
+    ///   - warmupSeconds: the time to ignore at the start of each scenario.
+    /// - Returns: nil if every scenario was too short to show a trend.
     public func steadyRate(of scenarios: [ScenarioResult], after warmupSeconds: Double) -> Check? {
         var worst: (scenario: String, share: Double)?
         for result in scenarios where result.loop != .inProcess {

@@ -1,9 +1,9 @@
-// How sure a ratio of two measured quantities is, when neither is known to be normal.
+// The confidence interval of a ratio of two quantities that may not be normally distributed.
 import Base
 
 /// The ratio of two means with its bootstrap interval: bias-corrected and accelerated (BCa; Efron, Journal of the
-/// American Statistical Association 82, 1987). With fewer than ten values it is too short;
-/// ``Sample/hodgesLehmann(confidence:)`` of the logarithms is honest there.
+/// American Statistical Association 82, 1987). With fewer than ten values the interval is too narrow; use
+/// ``Sample/hodgesLehmann(confidence:)`` on the logarithms instead.
 public struct BootstrapRatio: Sendable {
     private let numerators: [Double]
     private let denominators: [Double]
@@ -12,9 +12,9 @@ public struct BootstrapRatio: Sendable {
     /// Below this many values on a side, resampling only repeats them.
     public static let countMin = 3
 
-    /// - Parameter isPaired: whether values at the same place belong together, as those of one block do. Else each
-    ///   sample was taken in runs of its own.
-    /// - Returns: nil below three values on either side.
+    /// Creates the ratio of two samples. Fails if either has fewer than three values.
+    ///
+    /// Set `isPaired` if values at the same index belong together, as in one block, and not to independent runs.
     /// - Precondition: every value is finite and above 0; paired samples have the same number of values.
     public init?(_ numerators: [Double], by denominators: [Double], isPaired: Bool) {
         precondition(
@@ -26,10 +26,10 @@ public struct BootstrapRatio: Sendable {
         self.isPaired = isPaired
     }
 
-    /// Mean by mean.
+    /// The mean of the numerators divided by the mean of the denominators.
     public var value: Double { Self.mean(numerators) / Self.mean(denominators) }
 
-    /// - Parameter seed: of the resamples; the same numbers and seed give the same interval.
+    /// Computes the confidence interval. The same values and seed give the same interval.
     /// - Complexity: O(resamples · n).
     public func estimate(confidence: Double = 0.95, resamples: Int = 4000, seed: UInt64) -> Estimate {
         precondition(confidence > 0 && confidence < 1, "a confidence lies between 0 and 1")
@@ -66,7 +66,7 @@ public struct BootstrapRatio: Sendable {
         return above / Double(numerators.count) / (below / Double(denominators.count))
     }
 
-    /// How the spread changes with the value, from what the ratio is when one observation is left out.
+    /// The jackknife estimate of how the standard error changes with the value.
     private var acceleration: Double {
         let above = Self.mean(numerators)
         let below = Self.mean(denominators)

@@ -1,32 +1,32 @@
 // Where a series changed its level: E-divisive (Matteson and James, "A Nonparametric Approach for Multiple Change Point
 // Analysis of Multivariate Data", JASA 2014), which MongoDB uses on its benchmarks (Daly et al., ICPE 2020). It assumes
-// no distribution and takes outliers for what they are. Pure: the same series always gives the same answer.
+// no distribution and tolerates outliers. The same series always gives the same answer.
 import Base
 
-/// A place at which a series takes another level.
+/// A point at which a series shifts to another level.
 public struct ChangePoint: Hashable, Sendable {
-    /// Of the first value of the new level.
+    /// The index of the first value of the new level.
     public var index: Int
-    /// The median of the level before, as far back as the change before that.
+    /// The median of the old level, back to the previous change.
     public var before: Double
     /// The median of the new level.
     public var after: Double
 
-    /// Above 1: more than before.
+    /// The new level divided by the old one.
     public var ratio: Double { after / before }
 }
 
 /// The search for changes in a series.
 public enum ChangePoints {
-    /// Fewer values are no level.
+    /// The minimum number of values in a level.
     static let levelMin = 3
-    /// A split counts when none of so many random orders of the same values splits as well: p ≤ 0.005.
+    /// The number of random permutations. A split counts if it scores higher than all of them: p ≤ 0.005.
     private static let orders = 199
 
-    /// All changes, in order. Fourteen values can show one; fewer can't.
+    /// Returns all changes, in order. Detecting one takes about fourteen values or more.
     /// - Parameters:
-    ///   - values: above zero.
-    ///   - leastEffect: smaller changes, as a part of 1, are left out.
+    ///   - values: the series; all values must be positive.
+    ///   - leastEffect: the smallest relative change to report, as a fraction.
     /// - Complexity: O(count²), and about 200 times as much for each change.
     public static func find(
         _ values: [Double], leastEffect: Double = PairedComparison.leastEffect
@@ -55,7 +55,7 @@ public enum ChangePoints {
         return points
     }
 
-    /// The place of a change that is not by chance.
+    /// Returns the index of a statistically significant change, if any.
     private static func split(_ values: [Double], _ random: inout SeededRandom) -> Int? {
         guard let best = bestSplit(values) else { return nil }
         for _ in 0..<orders {

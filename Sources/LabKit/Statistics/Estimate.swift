@@ -1,19 +1,19 @@
-// What this folder answers: a number and how sure it is. Everything here is a pure function of the numbers given and of
-// a seed; nothing measures, prints or rounds.
+// The result type of this folder. All statistics here are pure functions of their inputs and a seed; none measures,
+// prints or rounds.
 
 /// An estimate with its confidence interval.
 public struct Estimate: Codable, Hashable, Sendable {
-    /// In the unit of the sample.
+    /// The point estimate, in the unit of the sample.
     public var value: Double
-    /// Where the interval begins.
+    /// The lower end of the interval.
     public var low: Double
-    /// Where it ends.
+    /// The upper end of the interval.
     public var high: Double
-    /// How often an interval made in this way holds the true value, as a part of 1. Where only certain levels exist, as
-    /// with ranks, it is the least one that is not below what was asked for.
+    /// The confidence level, as a fraction. Where only discrete levels exist, as with ranks, it is the lowest one at or
+    /// above the requested level.
     public var confidence: Double
 
-    /// An estimate that somebody else computed.
+    /// Creates an estimate from computed values.
     public init(value: Double, low: Double, high: Double, confidence: Double) {
         self.value = value
         self.low = low
@@ -21,7 +21,7 @@ public struct Estimate: Codable, Hashable, Sendable {
         self.confidence = confidence
     }
 
-    /// The same after a function that never decreases, such as `exp`.
+    /// Applies a non-decreasing function, such as `exp`, to the value and both ends.
     public func map(_ transform: (Double) -> Double) -> Estimate {
         Estimate(value: transform(value), low: transform(low), high: transform(high), confidence: confidence)
     }

@@ -3,9 +3,9 @@
 /// Holm's step-down correction (Scandinavian Journal of Statistics 6, 1979). It holds however the rows depend on each
 /// other, and rejects all that Bonferroni's does.
 public enum HolmCorrection {
-    /// - Parameter pValues: of all comparisons that were made, also of those that showed nothing.
-    /// - Returns: adjusted values in the same order. To call only those below 0.05 different is wrong about any row in
-    ///   at most 5 % of all tables.
+    /// Adjusts p-values for multiple comparisons.
+    /// - Parameter pValues: the p-values of all comparisons, including those that showed no difference.
+    /// - Returns: adjusted values in the same order. Rejecting below 0.05 keeps the family-wise error rate within 5 %.
     /// - Precondition: every value lies between 0 and 1.
     /// - Complexity: O(n log n).
     public static func adjust(_ pValues: [Double]) -> [Double] {

@@ -3,19 +3,19 @@
 // Nonparametric Statistics, §3.2).
 internal import Glibc
 
-/// The places in a sorted sample between which a quantile lies.
+/// The ranks in a sorted sample that bound a quantile's confidence interval.
 public struct QuantileRanks: Hashable, Sendable {
-    /// Counted from 1.
+    /// The lower rank, counted from 1.
     public let low: Int
-    /// Counted from 1.
+    /// The upper rank, counted from 1.
     public let high: Int
     /// The coverage; at least what was asked for.
     public let confidence: Double
 
-    /// Above this many values the binomial distribution is taken for normal.
+    /// Larger samples use the normal approximation of the binomial distribution.
     static let exactMax = 10_000
 
-    /// - Returns: nil when so few values can't hold the quantile with this confidence: a median at 95 % needs six.
+    /// Computes the ranks for `count` values. Fails if they are too few: a median at 95 % confidence needs six.
     /// - Precondition: `quantile` and `confidence` lie between 0 and 1, both excluded.
     /// - Complexity: O(count) up to 10 000 values, O(1) beyond.
     public init?(count: Int, quantile: Double = 0.5, confidence: Double = 0.95) {

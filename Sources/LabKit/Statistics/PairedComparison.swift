@@ -1,20 +1,20 @@
-// What may be said about two configurations that ran side by side in blocks. A block runs each configuration once and
-// the baseline twice, close together in time: what the machine does to a whole block cancels in its ratios, and the
-// second run of the baseline by the first is the difference that nobody made.
+// Compares two configurations that ran interleaved, in blocks. A block runs each configuration once and the baseline
+// twice, close together in time. A disturbance of a whole block cancels in its ratios. The ratio of the two baseline
+// runs measures the noise (an A/A test).
 internal import Glibc
 
 /// What a row of a comparison shows.
 public enum Verdict: String, Codable, Hashable, Sendable {
     /// Better than the baseline, beyond the noise and the least effect of interest.
     case better
-    /// Worse, in the same way.
+    /// Worse than the baseline, beyond the noise and the least effect of interest.
     case worse
-    /// The whole interval lies within the noise or the least effect of interest, and within 10 %. One that leaves out 1
-    /// lies within the least effect of interest.
+    /// The whole interval lies within the noise or the least effect of interest, and within 10 %. If the interval
+    /// excludes 1, it must lie within the least effect of interest.
     case same
     /// No difference was found beyond the noise, and one of interest can't be excluded.
     case unclear
-    /// Too few blocks for a verdict in a table of so many rows, or runs that were not interleaved.
+    /// There is no verdict: the blocks are too few for the number of rows, or the runs were not interleaved.
     case none
 }
 
@@ -22,38 +22,39 @@ public enum Verdict: String, Codable, Hashable, Sendable {
 public struct PairedComparison: Hashable, Sendable {
     /// Below this many blocks no test can reach 5 %, so there is no verdict.
     public static let blocksMin = 6
-    /// Smaller differences are of no interest even when they are certain.
+    /// The smallest relative difference of interest. Smaller ones are ignored even when they are certain.
     public static let leastEffect = 0.03
     /// An interval wider than this is never called the same, however noisy the row is.
     static let sameMax = 0.10
     static let significance = 0.05
-    /// Half intervals at 95 % that a difference needs beyond the edge of significance to be found in about three of
-    /// four cases and not in every other one: 0.84 / 1.96.
+    /// The margin beyond significance, in half-widths of the 95 % interval, that raises the chance of detecting a
+    /// difference from one half to about three quarters: 0.84 / 1.96.
     private static let power = 0.43
 
-    /// Configuration by baseline, paired inside blocks. Above 1 is better, also for quantities of which less is better.
+    /// The ratio of configuration to baseline, paired by block. Above 1 is better, even where less is better.
     public let ratio: Estimate
-    /// The largest difference that two runs of the baseline leave open, as a part of 1.
+    /// The largest relative difference within the confidence interval of the two baseline runs, as a fraction.
     public let noise: Double
     /// How many blocks there were.
     public let blocks: Int
-    /// Of Wilcoxon's signed-rank test.
+    /// The p-value of Wilcoxon's signed-rank test.
     public let pValue: Double
-    /// Corrected for all rows of the table by ``judge(_:)``.
+    /// The p-value after ``PairedComparison/judge(_:)`` has corrected it for all rows of the table.
     public private(set) var adjustedPValue: Double
-    /// The smallest difference, as a part of 1, that these blocks would show in about three of four cases, be it the
-    /// only one of the table. Nil when so few blocks can't prove any.
+    /// The smallest relative difference that these blocks would detect in about three of four cases, if no other row
+    /// differs. Nil if the blocks are too few to prove any difference.
     public private(set) var detectable: Double?
-    /// What may be said; ``judge(_:)`` finds it.
+    /// The verdict, set by ``PairedComparison/judge(_:)``.
     public private(set) var verdict = Verdict.none
-    /// Logarithms, one a block.
+    /// The logarithm of each block's ratio.
     private let ratios: Sample
 
+    /// Compares a configuration with the baseline. Fails for fewer than two blocks.
     /// - Parameters:
-    ///   - baseline: one value a block, all above 0.
+    ///   - baseline: one value per block, all above 0.
     ///   - again: the baseline's second run in the same blocks.
-    ///   - isLessBetter: as for memory.
-    /// - Returns: nil below two blocks.
+    ///   - other: the configuration's values in the same blocks.
+    ///   - isLessBetter: whether smaller values are better, as for memory.
     public init?(baseline: [Double], again: [Double], other: [Double], isLessBetter: Bool = false) {
         precondition(baseline.count == again.count && again.count == other.count, "each block has all three runs")
         precondition((baseline + again + other).allSatisfy { $0 > 0 && $0.isFinite }, "ratios need values above 0")
@@ -72,8 +73,9 @@ public struct PairedComparison: Hashable, Sendable {
         adjustedPValue = pValue
     }
 
-    /// The fewest blocks with which a difference can be proven in a table of so many rows: the least p-value of n
-    /// blocks is 2 / 2ⁿ, and Holm's correction multiplies it by the number of rows.
+    /// Returns the fewest blocks that can prove a difference in a table with `rows` rows.
+    ///
+    /// The smallest p-value of n blocks is 2 / 2ⁿ, and Holm's correction multiplies it by the number of rows.
     public static func blocksNeeded(rows: Int) -> Int {
         var blocks = blocksMin
         while Double(rows) * 2 / exp2(Double(blocks)) >= significance { blocks += 1 }
@@ -92,7 +94,7 @@ public struct PairedComparison: Hashable, Sendable {
         }
     }
 
-    /// The edge of a verdict is where the interval at the level of one row in so many leaves out 1, beyond the noise.
+    /// A verdict needs a difference beyond the noise whose Bonferroni-corrected interval excludes 1.
     private func detectable(rows: Int) -> Double? {
         guard let strict = ratios.hodgesLehmann(confidence: 1 - Self.significance / Double(rows)) else { return nil }
         let edge = max((strict.high - strict.low) / 2, log(1 + max(noise, Self.leastEffect)))
@@ -106,7 +108,7 @@ public struct PairedComparison: Hashable, Sendable {
             if ratio.low > 1, ratio.value > band { return .better }
             if ratio.high < 1, ratio.value < 1 / band { return .worse }
         }
-        // What the row itself shows to differ is the same only where nobody cares.
+        // If the interval excludes 1, the row counts as the same only within `leastEffect`.
         let isApart = ratio.low > 1 || ratio.high < 1
         let limit = isApart ? 1 + Self.leastEffect : min(band, 1 + Self.sameMax)
         if max(1 / ratio.low, ratio.high) <= limit { return .same }

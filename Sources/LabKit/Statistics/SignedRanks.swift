@@ -1,4 +1,4 @@
-// What paired differences say when nothing is known of their distribution but that it is symmetric: Wilcoxon's
+// Statistics for paired differences that assume only a symmetric distribution: Wilcoxon's
 // signed-rank test (Biometrics Bulletin 1, 1945) and the estimate that belongs to it (Hodges and Lehmann, Annals of
 // Mathematical Statistics 34, 1963). Both are exact up to 50 pairs, ties included.
 internal import Glibc
@@ -7,12 +7,12 @@ internal import Glibc
 public struct SignedRankTest: Hashable, Sendable {
     /// The sum of the ranks of the positive differences; equal sizes share the mean of their ranks.
     public let positiveRanks: Double
-    /// Differences that are not zero; the others say nothing and are left out, as Wilcoxon did.
+    /// The number of non-zero differences. Zeros are dropped, as Wilcoxon did.
     public let count: Int
-    /// How often equal things differ at least as clearly.
+    /// The probability of a result at least this extreme if there is no real difference.
     public let pValue: Double
 
-    /// - Returns: nil when no difference is left.
+    /// Runs the test. Fails if there is no non-zero difference.
     /// - Precondition: every value is finite.
     /// - Complexity: O(n³) up to 50 values, O(n log n) beyond, where the normal approximation with corrections for ties
     ///   and continuity is used.
@@ -44,8 +44,8 @@ public struct SignedRankTest: Hashable, Sendable {
 
 extension Sample {
     /// The centre of a symmetric distribution: the median of the means of all pairs, each value with itself included.
-    /// Outliers move it little, and it wastes less than the median does.
-    /// - Returns: nil when so few values can't have an interval with this confidence: at 95 % six are needed.
+    /// It is robust against outliers and statistically more efficient than the median.
+    /// - Returns: nil if the values are too few for this confidence: 95 % needs six.
     /// - Complexity: O(n² log n) in time, O(n²) in memory.
     public func hodgesLehmann(confidence: Double = 0.95) -> Estimate? {
         precondition(confidence > 0 && confidence < 1, "a confidence lies between 0 and 1")
@@ -77,10 +77,10 @@ extension Sample {
 
 /// The sum of ranks when each one counts or not by the toss of a coin.
 struct SignedRankDistribution {
-    /// Above this many values the distribution is taken for normal.
+    /// Larger samples use the normal approximation.
     static let exactMax = 50
 
-    /// At each sum, the part of the distribution up to it.
+    /// The cumulative probability, indexed by sum.
     let cumulative: [Double]
 
     /// - Complexity: O(n · sum of the ranks).
@@ -107,9 +107,9 @@ struct SignedRankDistribution {
         min(1, 2 * cumulative[min(sum, cumulative.count - 1 - sum)])
     }
 
-    /// Of the sum of the ranks 1…count.
+    /// The mean of the distribution for the ranks 1…count.
     static func mean(_ count: Int) -> Double { Double(count) * Double(count + 1) / 4 }
 
-    /// Of the sum of the ranks 1…count without ties.
+    /// The variance of the distribution for the ranks 1…count, without ties.
     static func variance(_ count: Int) -> Double { mean(count) * Double(2 * count + 1) / 6 }
 }

@@ -1,15 +1,15 @@
-// What a node that was away is sent when it comes back, against what it lacked: counted by the proxy, so that no node's
-// own word is needed. Sending the same entries again and again is what this finds.
+// Compares the bytes that a returning node receives with the bytes that it missed, to detect entries that are sent
+// repeatedly. The proxy counts the bytes, so the check does not rely on the nodes' own reports.
 import LabKit
 
-/// Bytes between the nodes since a moment.
+/// Counts the bytes sent between the nodes since this value was created.
 struct CatchUpTraffic: Sendable {
     private let before: [[UInt64]]
     private let node: Int
 
-    /// A node may be sent half as much again as it lacked.
+    /// A node may receive up to 1.5 times the bytes that it missed.
     static let shareMax = 1.5
-    /// Heartbeats, handshakes, and what was on its way twice.
+    /// Allowance for heartbeats, handshakes and duplicates in flight.
     static let slackBytes: UInt64 = 1 << 20
     /// Sending goes on for a moment after a node has caught up.
     static let settleSeconds = 1.0
@@ -20,9 +20,10 @@ struct CatchUpTraffic: Sendable {
         before = bytes
     }
 
-    /// The bytes to the node until now, and what one of the others was sent meanwhile: every entry of every group once,
-    /// and the answers of followers. Nodes that lead some groups send these to the others, so that all that passed
-    /// among the others counts, divided by how many of them received each entry.
+    /// Returns the bytes sent to the node so far and an estimate of the bytes that it missed.
+    ///
+    /// The estimate is what one other node received meanwhile: each entry of each group once, plus follower replies.
+    /// Any node may lead groups, so all traffic among the others is divided by the number of receivers per entry.
     func catchUp(_ bytes: [[UInt64]]) -> ChaosResult.CatchUp {
         var (sent, among): (UInt64, UInt64) = (0, 0)
         for from in bytes.indices where from != node {

@@ -1,15 +1,14 @@
-// Everything that can go wrong in a chaos run, by name, and what each kind needs and takes. Says nothing about when or
-// to whom.
+// The faults of a chaos run, with their requirements and durations. `ChaosSchedule` chooses times and targets.
 
 /// One thing that goes wrong.
 enum ChaosFault: String, Hashable, Sendable, CaseIterable {
-    /// SIGKILL; with `--fault power-loss` also everything that was not synced.
+    /// SIGKILL. With `--fault power-loss`, unsynced data is lost too.
     case kill
     /// SIGTERM.
     case graceful
-    /// SIGSTOP. What a follower is sent when it goes on is counted.
+    /// SIGSTOP. The catch-up traffic of a paused follower is counted.
     case pause
-    /// As a network that drops packets: connections stay open and silent, and go on when TCP would send again.
+    /// Simulates dropped packets: connections stay open and silent, and resume when TCP would retransmit.
     case partition
     case partitionIn = "partition-in"
     case partitionOut = "partition-out"
@@ -20,20 +19,20 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     /// A node is cut off for long; soon after it is back, another one is, so that the healed links have to carry the
     /// quorum.
     case longCut = "long-cut"
-    /// All that a node sends and hears is late.
+    /// All traffic to and from a node is delayed.
     case slowLinks = "slow-links"
-    /// All that all nodes send is late by changing times, and some of it has to be sent again.
+    /// All links have delay, jitter and retransmissions.
     case lossyLinks = "lossy-links"
     /// Connections of a node break again and again.
     case resets
     /// The wall clock is set back by an hour, and to the true time again.
     case clockBack = "clock-back"
-    /// The wall clock is set forth by an hour, and to the true time again.
+    /// The wall clock is set forward by an hour, and to the true time again.
     case clockForth = "clock-forth"
     case diskStall = "disk-stall"
     /// Writes fail; the node has to stop rather than guess.
     case diskFull = "disk-full"
-    /// No space is left but the node's reserve: it takes no records until there is more, and everything else goes on.
+    /// Only the node's disk reserve is left. The node refuses records until space is freed; everything else continues.
     case diskLow = "disk-low"
     /// A bit of a file flips while the node is down.
     case bitFlip = "bit-flip"
@@ -41,7 +40,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     /// leader while it leads.
     case replace
 
-    /// Needs a network that can be made late or unreliable, or closes connections: the kernel's is not.
+    /// Whether the fault delays, loses or closes traffic. Only the proxy network can do that.
     var needsProxy: Bool {
         switch self {
         case .slowLinks, .lossyLinks, .resets, .partitionClosed: true
@@ -64,7 +63,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// The faults that words name.
+    /// Parses a comma-separated list of fault names.
     static func parse(_ words: String) throws(LoadGenError) -> Set<ChaosFault> {
         var faults: Set<ChaosFault> = []
         for word in words.split(separator: ",").map(String.init) {
@@ -79,7 +78,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// Whom it hits.
+/// The nodes that a fault hits.
 enum ChaosTarget: String, Hashable, Sendable {
     case leader
     case follower

@@ -1,19 +1,19 @@
-// What the nemesis does, and to whom, as a sequence that a seed alone decides: the same seed plans the same faults,
-// whatever the machine makes of them. Roles are resolved to nodes when a step begins.
+// The sequence of faults and targets for the nemesis. It depends only on the seed, not on the machine's timing. Roles
+// are resolved to nodes when a step begins.
 import Base
 import LabKit
 
 struct ChaosStep: Hashable, Sendable {
     var fault: ChaosFault
     var target: ChaosTarget
-    /// Undisturbed time before it.
+    /// Time without faults before the step.
     var calmSeconds: Double
-    /// How long it lasts.
+    /// Duration of the fault.
     var seconds: Double
-    /// For what is left to chance within the step.
+    /// Seeds the random choices within the step.
     var seed: UInt64
 
-    /// A long fault lasts at most a quarter of the run, and at least as long as its kind must.
+    /// Limits the duration to a quarter of the run, but not below the fault's minimum.
     func seconds(inRunOf runSeconds: Double) -> Double {
         min(seconds, max(fault.seconds(target).lowerBound, runSeconds / 4))
     }
@@ -42,7 +42,7 @@ struct ChaosSchedule: Sendable {
     /// Every kind of step that there is.
     static var steps: [(fault: ChaosFault, target: ChaosTarget)] { kinds }
 
-    /// - Parameter faults: those to take; with fewer of them the others are left out of the same plan.
+    /// - Parameter faults: the faults to include. A subset gives the same sequence without the other faults.
     init(seed: UInt64, faults: Set<ChaosFault> = Set(ChaosFault.allCases)) {
         precondition(!faults.isEmpty, "a plan needs a fault")
         random = SeededRandom(seed: seed, stream: 600)

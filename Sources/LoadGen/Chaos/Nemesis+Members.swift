@@ -1,5 +1,5 @@
-// Members that go and come under load: a node is removed, whether it lives or not, its folder is wiped, and it asks to
-// be added as the new member that it is then. Ends when it votes in every group again.
+// Replaces a member under load: removes the node (running or dead), wipes its folder, and adds it as a new member. The
+// step ends when the node votes in every group again.
 import Base
 import LabKit
 
@@ -12,7 +12,7 @@ extension Nemesis {
             ask("DELETE", "/cluster/members/\(name)", except: victim)
                 || members(except: victim)?.members.contains { $0.name == name } == false
         }
-        // A member that lives learns of it, hands over and ends.
+        // A running member learns of its removal, hands over leadership and exits.
         _ = cluster.nodes[victim].process?.waitForExit(seconds: EmbeddedCluster.stopSeconds)
         _ = cluster.kill(victim)
         try cluster.wipe(victim)
@@ -39,7 +39,7 @@ extension Nemesis {
         return others.lazy.compactMap { cluster.nodes[$0].probe.members() }.first
     }
 
-    /// True when one of the others takes it.
+    /// Sends the request to the other nodes in turn. Returns true as soon as one accepts it.
     private func ask(_ method: String, _ path: String, json: String = "", except victim: Int) -> Bool {
         let others = cluster.nodes.indices.filter { $0 != victim }
         return others.contains { cluster.nodes[$0].probe.ask(method, path, json: json, seconds: 2) != nil }

@@ -1,6 +1,6 @@
-// Carries out a schedule of faults on an embedded cluster, one at a time, and sees to it that the cluster comes back
-// after each: a node that ends although nothing was done to it, or does not catch up in time, ends the run as a
-// failure. Runs on the main thread, which alone starts and ends processes.
+// Injects scheduled faults into an embedded cluster, one at a time, and waits for recovery after each. The run fails if
+// an undisturbed node exits or a node does not catch up in time. Runs on the main thread, the only thread that starts
+// and stops processes.
 import Base
 import Glibc
 import LabKit
@@ -10,27 +10,27 @@ struct Nemesis {
     private let progress: Progress
     private var schedule: ChaosSchedule
     private let runSeconds: Double
-    /// Also the one that the cluster did not come back from.
+    /// The faults so far, including one from which the cluster did not recover.
     private(set) var spans: [FaultSpan] = []
 
-    /// After the end of a fault everything must be well again within this.
+    /// Time limit for each recovery step after a fault.
     static let recoverySeconds = 30.0
     private static let slowLinkNanoseconds: UInt64 = 30_000_000
     private static let resetsPerMillion = 20_000
-    /// 100 ± 40 ms each way and 5 % of what is sent: a bad line across a continent.
+    /// 100 ± 40 ms of delay each way and 5 % loss, like a bad line across a continent.
     private static let lossyDelayNanoseconds: UInt64 = 100_000_000
     private static let lossyJitterNanoseconds: UInt64 = 40_000_000
     private static let lossPerMillion = 50_000
     private static let clockSeconds = 3600.0
-    /// From the healing of a long cut to the next cut: less than a healed link may take.
+    /// Time from healing a long cut to the next cut. Shorter than a healed link may take to recover.
     private static let secondCutAfterSeconds = 0.2
     /// Longer than the bound of a long cut, so that links that stay unused exceed it.
     private static let secondCutSeconds = 5.0
-    /// A node whose files are damaged refuses within this, or goes on.
+    /// Time that a node gets to detect a damaged file and exit.
     private static let refusalSeconds = 2.0
 
     /// - Parameters:
-    ///   - faults: those to take; they must be possible on this cluster.
+    ///   - faults: the faults to inject; this cluster must support them.
     ///   - runSeconds: how long the run is meant to last; bounds single faults.
     init(
         cluster: EmbeddedCluster, seed: UInt64, faults: Set<ChaosFault>, runSeconds: Double, progress: Progress
@@ -41,7 +41,7 @@ struct Nemesis {
         schedule = ChaosSchedule(seed: seed, faults: faults)
     }
 
-    /// Those of `faults` that can be done to a cluster.
+    /// Returns the subset of `faults` that `cluster` supports.
     static func possible(_ faults: Set<ChaosFault>, on cluster: EmbeddedCluster) -> Set<ChaosFault> {
         var isProxied = false
         if case .proxy = cluster.network { isProxied = true }
@@ -94,7 +94,7 @@ struct Nemesis {
                 + "\(NumberText.fixed(wayBack, 1)) s" + (span.note.map { "; \($0)" } ?? ""))
     }
 
-    /// A follower that is paused is sent what it lacks when it goes on; the proxy counts it.
+    /// Starts counting catch-up traffic if the step pauses a follower behind the proxy.
     private func countedTraffic(_ step: ChaosStep, _ victims: [Int]) -> CatchUpTraffic? {
         guard step.fault == .pause, step.target == .follower, case .proxy(let proxy) = cluster.network else {
             return nil
@@ -120,8 +120,8 @@ struct Nemesis {
         }
     }
 
-    /// Does the fault to all victims at once and lets it last.
-    /// - Returns: what is worth telling.
+    /// Injects the fault into all victims and waits for its duration.
+    /// - Returns: an optional note for the report.
     private func strike(
         _ step: ChaosStep, _ victims: [Int], _ random: inout SeededRandom
     ) throws(LoadGenError) -> String? {
@@ -163,8 +163,7 @@ struct Nemesis {
         try cluster.network.isolate(node, of: cluster.nodes.count, incoming: incoming, outgoing: outgoing, cut)
     }
 
-    /// Cuts a node off for long, and soon after it is back another one: the links that have just healed carry the
-    /// quorum then.
+    /// Isolates a node for a long time, heals it, and soon isolates another. The quorum then needs the healed links.
     private func cutTwice(
         _ victim: Int, _ step: ChaosStep, _ random: inout SeededRandom
     ) throws(LoadGenError) -> String? {
@@ -185,7 +184,7 @@ struct Nemesis {
         rules.lossPerMillion = lossPerMillion
     }
 
-    /// Changes what happens to all that a node sends and hears.
+    /// Changes the rules of all links to and from `node`.
     private func disturb(_ node: Int, _ body: (inout LinkRules) -> Void) {
         guard case .proxy(let proxy) = cluster.network else { return }
         let count = cluster.nodes.count
@@ -197,8 +196,8 @@ struct Nemesis {
         }
     }
 
-    /// Flips a bit while the node is down. It must refuse to start, or stop when it meets the damage, or never meet it;
-    /// in each case it gets the good bit back afterwards.
+    /// Flips a bit while the node is down. The node must refuse to start, stop when it reads the damage, or never read
+    /// it. The bit is restored afterwards, unless the file has changed.
     private func flipBit(
         of node: Int, _ step: ChaosStep, _ random: inout SeededRandom
     ) throws(LoadGenError) -> String? {
@@ -219,19 +218,19 @@ struct Nemesis {
             + (restored ? "" : ", and the file has changed since")
     }
 
-    /// Takes every fault back. Nodes that ended are started again.
+    /// Undoes every fault and reaps nodes that have exited. `recover(after:)` restarts them.
     private func heal() throws(LoadGenError) {
         try cluster.network.heal()
         for index in cluster.nodes.indices {
             try cluster.order(nil, at: index)
             if cluster.hasFalseClocks { try cluster.setClock(ahead: 0, at: index) }
-            // All of them go on at once, before any of them is waited for.
+            // Resume all nodes before waiting for any of them.
             if cluster.nodes[index].isDisturbed { cluster.nodes[index].process?.send(SIGCONT) }
         }
         for index in cluster.nodes.indices {
             guard let process = cluster.nodes[index].process else { continue }
             guard cluster.nodes[index].isDisturbed else { continue }
-            // What was told to end, or to fail, may still be at it.
+            // A node that was told to exit, or made to fail, may still be shutting down.
             if process.waitForExit(seconds: 0.3) || !isAnswering(index) {
                 _ = process.waitForExit(seconds: EmbeddedCluster.stopSeconds)
                 _ = cluster.kill(index)

@@ -1,32 +1,31 @@
-// How long a fault may keep writes from being acknowledged. The bounds are for a small machine that runs three nodes,
-// the clients and the proxy at once: several times what a quiet one needs (Results/), far below what a fault of the
-// system costs. Pure: what was seen comes in, what the report says goes out.
+// How long a fault may keep writes from being acknowledged. The bounds suit a small machine that runs three nodes, the
+// clients and the proxy. They are several times what a quiet machine needs (Results/), and far below the outage that a
+// bug causes. This file does no I/O.
 import Base
 import LabKit
 
 /// The bound of one kind of fault.
 struct UnavailabilityBound: Hashable, Sendable {
     var seconds: Double
-    /// While the fault lasts there is no majority, so that the time counts from its end. The report says both.
+    /// The fault takes the majority away, so the bound counts from its end. The report shows both times.
     var afterFault = false
 
-    /// A leader is lost at once. Its loss is noticed within 0.3 s (two election times at most), a split vote costs 0.1
-    /// s more; the rest is for a loaded machine.
+    /// The leader is lost suddenly. Followers notice within 0.3 s (at most two election timeouts), and a split vote
+    /// adds 0.1 s. The rest is a margin for a loaded machine.
     static let electionSeconds = 1.5
-    /// A leader is alive but cut off or stuck: it first has to find out, by a full round of missing answers or by 0.5 s
-    /// without its disk, before others may follow it.
+    /// The leader is alive but cut off or stuck. It must step down before another node can take over: after a full
+    /// round of missing replies, or after its disk has stalled for 0.5 s.
     static let stepDownSeconds = 2.5
-    /// Leader and majority stay: nothing has to change, and what is left is a machine that is busy, with a node that
-    /// starts or catches up for example.
+    /// The leader keeps its majority. The bound only allows for a busy machine, e.g. while a node starts or catches up.
     static let undisturbedSeconds = 1.0
     /// Processes start, open their stores, replay their logs and elect.
     static let restartSeconds = 5.0
-    /// Stopped processes go on and elect.
+    /// Paused processes resume and elect a leader.
     static let resumeSeconds = 2.5
     /// A link that has healed is used again within this, however long it was cut.
     static let healedLinkSeconds = 1.0
-    /// Round trips jump from nothing to 200 ms: times of heartbeats and elections have to follow them before a leader
-    /// can be elected and kept, and each election takes some of these round trips.
+    /// The round-trip time jumps from almost 0 to 200 ms. Heartbeat and election timeouts must adapt before a leader is
+    /// stable, and each election takes several round trips.
     static let adaptSeconds = 6.0
 
     static func of(_ fault: ChaosFault, _ target: ChaosTarget) -> UnavailabilityBound {
@@ -48,19 +47,19 @@ struct UnavailabilityBound: Hashable, Sendable {
     }
 }
 
-/// One fault as it was done, in nanoseconds of MonotonicClock.
+/// One injected fault. Times are nanoseconds of MonotonicClock.
 struct FaultSpan: Hashable, Sendable {
     var fault: ChaosFault
     var target: ChaosTarget
     var nodes: [String]
     var from: UInt64
     var until: UInt64
-    /// Every node had caught up.
+    /// When every node had caught up.
     var recovered: UInt64
     var note: String?
     var catchUp: ChaosResult.CatchUp?
 
-    /// What the report says of it.
+    /// Returns the report's entry for this fault.
     /// - Parameters:
     ///   - next: when the next fault began, or the load ended.
     ///   - started: when the load began.

@@ -1,5 +1,5 @@
-// One server process that LoadGen started. It dies with LoadGen: by orders while LoadGen lives, by the kernel's hand
-// (parent-death signal) when LoadGen itself is killed. Never touches a process that it did not start.
+// A process that LoadGen started. It never outlives LoadGen: LoadGen stops it, or the kernel sends the parent-death
+// signal if LoadGen is killed. Other processes are never signalled.
 import Base
 import Glibc
 import LabKit
@@ -69,7 +69,7 @@ final class ChildProcess: Sendable {
         return pid
     }
 
-    /// Whether it has ended; unlike `status` this leaves what the kernel knows of it to be read.
+    /// Whether the process has exited. Unlike `status`, this does not reap it, so /proc can still be read.
     var hasEnded: Bool {
         reaped.withLock { reaped in
             guard case .running = reaped else { return true }
@@ -78,7 +78,7 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Looks without waiting.
+    /// The current status. Reaps the process if it has exited; never blocks.
     var status: Status {
         reaped.withLock { reaped in
             if case .running = reaped {
@@ -114,7 +114,7 @@ final class ChildProcess: Sendable {
         return true
     }
 
-    /// SIGKILL, and waits until the kernel has taken it.
+    /// Sends SIGKILL and waits up to 10 s for the exit.
     func killNow() {
         send(SIGKILL)
         _ = waitForExit(seconds: 10)
@@ -129,7 +129,7 @@ final class ChildProcess: Sendable {
         return false
     }
 
-    /// For the way out when nothing else can run any more.
+    /// Sends SIGKILL to all children, for an emergency exit.
     static func killAll() {
         alive.withLock { alive in
             for pid in alive { _ = kill(pid, SIGKILL) }

@@ -1,6 +1,5 @@
-// Whose a folder of data is, so that nothing outlives its run. A run that is killed can't tidy up; the next run that
-// starts beside its folder does: it ends the processes that still use the folder and removes it. Never touches the
-// folder of a run that is alive.
+// Records which run owns a data folder. A killed run can't clean up, so the next run in the same parent folder kills
+// the processes that still use the folder and removes it. The folder of a live run is never touched.
 import Base
 import Foundation
 import Glibc
@@ -12,7 +11,7 @@ final class DataClaim {
     private let file: Int32
 
     private static let suffix = ".loadgen-claim"
-    /// Begins every claim that says something: a file with another beginning is somebody else's, whatever its name.
+    /// First line of a claim file. A non-empty file with another first line is not ours, whatever its name.
     private static let mark = "LoadGen's data"
     private static let keeps = "keep"
     private static let endSeconds = 10.0
@@ -40,7 +39,7 @@ final class DataClaim {
 
     deinit { close(file) }
 
-    /// The folder is gone, or stays on purpose. Without this the next run clears up.
+    /// Removes the claim once the folder is deleted or kept on purpose. Without this call, the next run cleans up.
     func release() { unlink(path) }
 
     private static func lock(_ path: String) throws(LoadGenError) -> Int32 {
@@ -48,7 +47,7 @@ final class DataClaim {
         while true {
             let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
             guard file >= 0 else { throw .failed("can't create \(path): \(String(cString: strerror(errno)))") }
-            // Between its creation and the lock another run may have taken the file for a dead run's, and removed it.
+            // Between open and flock, another run may have mistaken the file for a stale claim and removed it.
             if flock(file, LOCK_EX | LOCK_NB) == 0 {
                 if isSame(file, path) { return file }
             } else if errno != EWOULDBLOCK && errno != EINTR || MonotonicClock.now() > deadline {
@@ -62,8 +61,8 @@ final class DataClaim {
         }
     }
 
-    /// Ends what the dead runs in `parent` left running, and removes their data.
-    /// - Returns: a line about each.
+    /// Kills the processes of dead runs in `parent` and removes their data.
+    /// - Returns: one message for each dead run.
     static func clear(_ parent: String) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? []
         return names.filter { $0.hasSuffix(suffix) && $0 != suffix }.sorted().compactMap { name in
@@ -73,7 +72,7 @@ final class DataClaim {
             defer { close(file) }
             guard flock(file, LOCK_EX | LOCK_NB) == 0, isSame(file, path) else { return nil }
             guard let text = try? String(contentsOfFile: path, encoding: .utf8) else { return nil }
-            // Its run was killed between making it and writing into it, so before there was a folder.
+            // The run was killed before it wrote the claim, so it had no folder yet.
             guard !text.isEmpty else {
                 unlink(path)
                 return nil
@@ -81,10 +80,10 @@ final class DataClaim {
             let words = text.split(separator: "\n")
             guard let pid = words.dropFirst().first.flatMap({ pid_t($0) }), words[0] == mark else { return nil }
             defer { unlink(path) }
-            // A number is used again: these may be the networks of another run, elsewhere.
+            // Process ids are reused: if the id is alive, the namespaces may belong to another run.
             if pid == getpid() || kill(pid, 0) != 0 && errno == ESRCH { NamespaceNetwork.removeLeftovers(of: pid) }
             let folder = String(path.dropLast(suffix.count))
-            // Somebody may look at it with a server of their own.
+            // Kill nothing here: a user may be running their own server on the kept data.
             if words.count > 2, words[2] == keeps { return "\(folder) is of a run that was killed; kept as asked" }
             let ended = endProcesses(usingDataBelow: folder)
             try? FileManager.default.removeItem(atPath: folder)
@@ -109,7 +108,7 @@ final class DataClaim {
         return found.count
     }
 
-    /// Of servers whose `--data` is in `folder`; a process that has ended has no command line any more.
+    /// Returns the processes whose `--data` is in `folder`. Zombies have no command line, so they are not listed.
     static func processes(usingDataBelow folder: String) -> [pid_t] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
         return names.compactMap { pid_t($0) }.filter { pid in

@@ -1,6 +1,5 @@
-// Counts elections that nobody asked for: looks at every group's term on every node now and then, and adds up how far
-// the terms have moved since they were first seen. A group's first term is no surprise; any later one under mere load
-// is.
+// Counts unexpected elections: polls every group's term on every node and adds up the increases since each group was
+// first seen. Load alone should cause no election after a group's first.
 import Base
 import LabKit
 import Synchronization
@@ -57,7 +56,7 @@ final class ElectionWatch: Sendable {
         }
     }
 
-    /// Of each group that a node's metrics name.
+    /// Parses each group's term from a node's metrics.
     static func terms(_ metrics: String) -> [(group: String, term: UInt64)] {
         metrics.split(separator: "\n").compactMap { line in
             guard line.hasPrefix(metric + "{"), let end = line.lastIndex(of: "}") else { return nil }

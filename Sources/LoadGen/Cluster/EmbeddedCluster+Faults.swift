@@ -1,11 +1,11 @@
-// What is done to single nodes of the embedded cluster, and how it is undone.
+// Injects faults into single nodes of the embedded cluster, and undoes them.
 import Base
 import Foundation
 import Glibc
 import LabKit
 
 extension EmbeddedCluster {
-    /// While it is disturbed a node is not asked anything, and its end is no surprise.
+    /// A disturbed node is not probed, and its exit is not an error.
     func setDisturbed(_ isDisturbed: Bool, at index: Int) {
         nodes[index].isDisturbed = isDisturbed
     }
@@ -20,8 +20,8 @@ extension EmbeddedCluster {
         nodes[index].joins = true
     }
 
-    /// Does it.
-    /// - Returns: when, just before.
+    /// Injects `fault` into a node.
+    /// - Returns: the time just before the injection.
     func inject(_ fault: LeaderFault, at index: Int) throws(LoadGenError) -> UInt64 {
         if fault == .kill { return kill(index) }
         if fault == .transfer { return try transfer(from: index) }
@@ -40,7 +40,7 @@ extension EmbeddedCluster {
         return now
     }
 
-    /// Undoes it: the node is there again, though it may have a lot to catch up on.
+    /// Undoes `fault`. Does not wait for the node to catch up.
     func undo(_ fault: LeaderFault, at index: Int) throws(LoadGenError) {
         switch fault {
         case .kill: try start(index)
@@ -69,7 +69,7 @@ extension EmbeddedCluster {
         nodes[index].isDisturbed = false
     }
 
-    /// Tells a node's disk, which was started with `--fault disk-control`, what to do; nil for its best.
+    /// Sets the disk fault of a node that was started with `--fault disk-control`; nil clears the fault.
     func order(_ word: String?, at index: Int) throws(LoadGenError) {
         let path = nodes[index].dataFolder + "/disk-control"
         guard let word else {

@@ -1,5 +1,5 @@
-// The cluster that LoadGen starts for itself: real server processes on this machine, loopback ports, a fresh folder. It
-// is taken down on every way out, and its data with it unless that is wanted.
+// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. It is shut down
+// on every exit path, and its data is removed unless it is to be kept.
 import Base
 import Foundation
 import Glibc
@@ -14,14 +14,14 @@ struct EmbeddedNode: Sendable {
     let dataFolder: String
     let logPath: String
     var arguments: [String]
-    /// Words before its command line.
+    /// A prefix of the command line, e.g. to enter a network namespace.
     var entry: [String] = []
     /// Its wall clock, where that can be set.
     var clock: ClockShift?
     var process: ChildProcess?
     /// It lost its folder and asks to be added as a new member.
     var joins = false
-    /// It was stopped, told to end, or may die of its fault: it is not asked, and its end is no surprise.
+    /// The node is paused, is shutting down or may die of a fault. It is not probed, and its exit is not an error.
     var isDisturbed = false
 
     var probe: NodeProbe { NodeProbe(address: http) }
@@ -37,7 +37,7 @@ final class EmbeddedCluster {
         var seed: UInt64
         /// Further arguments for each server.
         var serverArguments: [String] = []
-        /// Between the nodes.
+        /// The network between the nodes.
         var network = NetworkKind.loopback
         /// Whether the nodes' wall clocks can be set; needs a C compiler.
         var hasFalseClocks = false
@@ -45,7 +45,7 @@ final class EmbeddedCluster {
     }
 
     var nodes: [EmbeddedNode] = []
-    /// Between the nodes.
+    /// The network between the nodes.
     private(set) var network = ClusterNetwork.loopback
     /// Nil without security.
     private(set) var security: EmbeddedSecurity?
@@ -103,7 +103,7 @@ final class EmbeddedCluster {
         }
     }
 
-    /// Leaves the data when the cluster is taken down, for whoever wants to know what went wrong.
+    /// Keeps the data after shutdown, so that a failure can be investigated.
     func keepData() {
         keepsData = true
     }
@@ -158,7 +158,7 @@ final class EmbeddedCluster {
         return node
     }
 
-    /// All of 127.0.0.0/8 is this machine: the address says who calls whom, the port stays the receiver's own.
+    /// All of 127.0.0.0/8 is loopback, so the address can encode sender and receiver. The port is the receiver's.
     private static func linkHost(from: Int, to: Int) -> String { "127.77.\(from + 1).\(to + 1)" }
 
     private static func links(_ ports: [UInt16], _ options: Options) throws(LoadGenError) -> [ProxyLink] {
@@ -201,7 +201,7 @@ final class EmbeddedCluster {
     var folder: String { options.folder }
     var respEndpoints: [SocketAddress] { nodes.map(\.resp) }
     var grpcEndpoints: [SocketAddress] { nodes.map(\.grpc) }
-    /// Of the nodes that run.
+    /// The processes of the running nodes.
     var processes: [(name: String, pid: pid_t)] {
         nodes.compactMap { node in node.process.map { (node.name, $0.pid) } }
     }

@@ -1,21 +1,20 @@
-// What a run leaves in a cluster that lives on, and its removal. Topics and groups of a run end with the run's tag, its
-// keys begin with it. Beside them a run keeps a topic `loadgen-<tag>`, by which others find it, and a key of the same
-// name that it writes anew every second while it lives: the next run removes what belongs to one whose key stands
-// still.
-// Never touches a name without the tag of such a topic.
+// Tracks and removes the data that a run writes to an external cluster. Its topic and group names end with the run's
+// tag, and its keys begin with it. The run also creates a topic `loadgen-<tag>`, by which other runs find it, and
+// rewrites a heartbeat key of the same name every second. The next run removes the data of runs whose heartbeat has
+// stopped. Names without such a tag are never touched.
 import Base
 import LabKit
 import StrataClient
 import Synchronization
 
 final class Footprint: Sendable {
-    /// Keys that a run may have written, by number; both may be empty.
+    /// The two ranges of key numbers that a run may have written; both may be empty.
     struct Keys: Hashable, Sendable {
-        /// Of kv_write, from 0.
+        /// The number of kv_write keys, which start at 0.
         var written: UInt32 = 0
-        /// Behind the last one of `search` and `sweep`.
+        /// One past the last key of `search` and `sweep`.
         var offeredEnd = KeyValueRateLoad.firstKey
-        /// The name under which this run was the first to wait for other generators; what they met by goes with it.
+        /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
         var meeting: String?
 
         var ranges: [Range<UInt32>] { [0..<written, KeyValueRateLoad.firstKey..<offeredEnd].filter { !$0.isEmpty } }
@@ -55,17 +54,17 @@ final class Footprint: Sendable {
     private static let prefix = "loadgen-"
     private static let tagDigits = 8
     private static let beatPause = Duration.seconds(1)
-    /// A run whose key stands still for so long is dead: a beat may take as long as a request may.
+    /// A run is dead after this time without a heartbeat. A heartbeat may take a whole request timeout.
     private static let silence = ClientOptions().requestTimeout + .seconds(5)
-    /// For its keys.
+    /// Time limit for deleting a run's keys.
     static let removeSeconds = 120.0
 
-    /// Removes what dead runs left, and leaves the sign that this one is alive. Blocks the main thread.
+    /// Starts this run's heartbeat and removes the data of dead runs. Blocks the main thread.
     init(in cluster: RunningCluster, tag: String, say: (String) -> Void) throws(LoadGenError) {
         self.cluster = cluster
         self.tag = tag
         var options = ClientOptions()
-        // Whoever writes a key here is the only one who does.
+        // Each key has a single writer.
         options.usesSessions = false
         do throws(ClientError) {
             client = try ClusterAccess.current.client(endpoints: cluster.grpcEndpoints, options: options)
@@ -95,7 +94,7 @@ final class Footprint: Sendable {
         }
     }
 
-    /// Says which keys this run may write from now on, before it does.
+    /// Records which keys this run may write. Call it before writing them.
     func cover(_ change: (inout Keys) -> Void) throws(LoadGenError) {
         state.withLock { change(&$0.keys) }
         try beat()
@@ -108,7 +107,7 @@ final class Footprint: Sendable {
             return (state.keys, state.beating)
         }
         defer { try? Blocking.run { [client] in await client.close() } }
-        // A late beat would bring the key back.
+        // A late heartbeat would recreate the key.
         try Blocking.run { await beating?.value }
         try remove(tag, keys)
     }
@@ -174,20 +173,20 @@ final class Footprint: Sendable {
                 try await Self.deleteGroup(group.name, client)
             }
             if let meeting = keys.meeting { try await GeneratorMeetingPoint.clear(meeting, client) }
-            // Last, so that the next run finds what this one did not get to.
+            // Deleted last, so that the next run can finish an incomplete cleanup.
             try await client.delete(Array(own.utf8), isIdempotent: true)
             try await Self.delete(own, client)
         }
     }
 
-    /// One that is gone is fine: another run may clear up at the same time.
+    /// Ignores a missing topic: another run may clean up at the same time.
     private static func delete(_ topic: String, _ client: StrataClient) async throws {
         do throws(ClientError) {
             try await client.deleteTopic(topic)
         } catch  where error.code == .unknownTopic {}
     }
 
-    /// As for topics.
+    /// Ignores a missing group, for the same reason.
     private static func deleteGroup(_ group: String, _ client: StrataClient) async throws {
         do throws(ClientError) {
             try await client.deleteGroup(group)
@@ -198,7 +197,7 @@ final class Footprint: Sendable {
 /// Deletes the keys of a run, a thousand at a time.
 struct KeyRemoval: ClosedLoopWorkload {
     static let clients = 8
-    /// As many as a server takes in one DEL.
+    /// The server's limit for one DEL.
     private static let keysPerRequest: UInt32 = 1000
 
     private let tag: UInt32

@@ -1,11 +1,10 @@
-// Notices when the other nodes find the leader gone, when they have a new one, and when that one has committed
-// something of its own: the moments that split the time without an answer. Each node is asked over HTTP every few
-// milliseconds, for as long as one trial takes, so all come that much late. The nodes' logs can't say it: they have
-// whole seconds, and leave lines out when much happens.
+// Splits a failover into phases: when the other nodes detect the leader's loss, when they elect a new leader, and when
+// that leader first commits. Each node is polled over HTTP every few milliseconds during a trial, so the times are late
+// by up to that interval. The nodes' logs are no substitute: they have whole seconds and drop lines in bursts.
 import Base
 import Synchronization
 
-/// Asks from a thread for each node. Exactly one ``stop(struck:)`` must follow.
+/// Polls each node from its own thread. Call `stop(struck:)` exactly once.
 final class LeadershipWatch: Sendable {
     private struct State {
         var lostAt: UInt64?
@@ -17,11 +16,11 @@ final class LeadershipWatch: Sendable {
     private let state = Mutex(State())
     private static let pauseSeconds = 0.004
     private static let answerSeconds = 0.25
-    /// A thread ends by itself after so long.
+    /// Maximum lifetime of a polling thread.
     private static let secondsMax = 60.0
 
     /// - Parameters:
-    ///   - probes: of the nodes that go on.
+    ///   - probes: one for each undisturbed node.
     ///   - leader: the id of the node that is about to be disturbed.
     init(_ probes: [NodeProbe], leader: String) {
         let deadline = MonotonicClock.now() + UInt64(Self.secondsMax * 1e9)

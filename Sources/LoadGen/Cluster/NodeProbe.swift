@@ -1,4 +1,4 @@
-// Asks a node over HTTP how it is: one short request, with a deadline. Not for load.
+// Queries a node's state over HTTP with single requests that have a deadline. Not meant to generate load.
 import AsyncHTTPClient
 import Foundation
 import NIOCore
@@ -21,7 +21,7 @@ struct NodeReport: Decodable, Hashable, Sendable {
 struct MembersReport: Decodable, Hashable, Sendable {
     struct Member: Decodable, Hashable, Sendable {
         var name: String
-        /// Of its gRPC listener.
+        /// The address of the member's gRPC listener.
         var address: String
         /// Groups in which it votes.
         var votesIn: Int
@@ -42,7 +42,7 @@ struct NodeProbe: Sendable {
 
     private static let responseBytesMax = 4 << 20
 
-    /// Lives as long as the process. Asks once: a node that was killed is to be seen at once.
+    /// Lives as long as the process. Does not retry connections, so a killed node is noticed at once.
     static let client: HTTPClient = {
         var configuration = HTTPClient.Configuration()
         configuration.connectionPool.retryConnectionEstablishment = false
@@ -71,7 +71,7 @@ struct NodeProbe: Sendable {
         return answer.body
     }
 
-    /// What the node says against a request, in its own words; nil when it did what was asked.
+    /// Sends a request. Returns the error message, or nil on success.
     func refusal(_ method: String, _ path: String, json: String, seconds: Double) -> String? {
         struct Problem: Decodable { var error: String }
         guard let answer = answer(method, path, json: json, seconds: seconds) else {

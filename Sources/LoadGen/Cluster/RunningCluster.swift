@@ -1,5 +1,5 @@
-// A cluster that was there before LoadGen: found by one address of any listener, and described by its own members. It
-// only asks; what a run writes to such a cluster, and removes again, is the business of Footprint.
+// An external cluster, discovered from the address of any listener and described by its members. This type only reads;
+// `Footprint` tracks and removes the data that a run writes.
 import Base
 import LabKit
 import StrataClient
@@ -13,12 +13,12 @@ struct RunningCluster: Sendable {
         var details: NodeDetails
     }
 
-    /// Those that answered.
+    /// The members that answered.
     let members: [Member]
 
-    /// Until one listener is given up, and one member.
+    /// Timeout for querying one listener or member.
     private static let askSeconds = 1.5
-    /// In place of a fact in which the members differ.
+    /// Reported for a value in which the members differ.
     private static let mixed = "mixed"
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
@@ -47,21 +47,21 @@ struct RunningCluster: Sendable {
             if let others = grpcAddresses(behindHTTP: address) { return try describe(others) }
             guard let leader = grpcAddress(behindRESP: address) else { throw error }
             var members = try describe([leader])
-            // A lone node that listens on all addresses of its machine can't tell where; here it was found.
+            // A single node that listens on 0.0.0.0 doesn't know its address. Use the one that reached it.
             if members.count == 1, members[0].resp == nil { members[0].resp = address }
             return members
         }
     }
 
-    /// What an HTTP listener says of the members; nil when it is none.
+    /// Asks an HTTP listener for the members' gRPC addresses; nil if no HTTP listener answers.
     private static func grpcAddresses(behindHTTP address: SocketAddress) -> [String]? {
-        // One that listens on all addresses of its machine is alone, and here.
+        // A member that reports 0.0.0.0 is a single node, on the host that was asked.
         NodeProbe(address: address).members(seconds: askSeconds)?.members.map {
             $0.address.replacing("0.0.0.0:", with: "\(address.host):", maxReplacements: 1)
         }
     }
 
-    /// What a RESP listener says of the leader; nil when it is none.
+    /// Asks a RESP listener for the leader's gRPC address; nil if no RESP listener answers.
     private static func grpcAddress(behindRESP address: SocketAddress) -> String? {
         let information = PeerRequest(bytes: Array("*1\r\n$4\r\nINFO\r\n".utf8))
         let answer = try? RepeatedRequest.ask(address, information, seconds: askSeconds) { leader(in: $0) != nil }
@@ -107,12 +107,12 @@ struct RunningCluster: Sendable {
     var grpcEndpoints: [String] { members.map(\.grpc) }
     var respEndpoints: [SocketAddress] { members.compactMap(\.resp) }
 
-    /// The RESP listener of the member that leads the keys now; nil when nobody says so, or it has none.
+    /// The RESP address of the current key-value leader; nil if there is no leader or it has no RESP listener.
     func keyLeader() throws(LoadGenError) -> SocketAddress? {
         try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }?.resp
     }
 
-    /// The position of the members' switches.
+    /// The values of the members' options.
     var facts: ServerFacts {
         var labels = members[0].details.switches
         for member in members.dropFirst() {

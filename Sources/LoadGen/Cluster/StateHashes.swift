@@ -1,5 +1,4 @@
-// Whether all nodes of a cluster hold the same state: the hash that each gives of each group's replicated state,
-// compared at the same applied index. Asks, never changes anything.
+// Checks that all nodes hold the same state, by comparing each group's hash and applied index. Read-only.
 import Foundation
 import LabKit
 
@@ -34,7 +33,7 @@ struct StateHashes: Hashable, Sendable {
         return hashes
     }
 
-    /// Somebody gave a hash at all.
+    /// Whether at least one node returned a hash.
     var isKnown: Bool { !byNode.isEmpty }
 
     /// Every node gave a hash of every group, and they are equal.

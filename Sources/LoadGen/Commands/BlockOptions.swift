@@ -1,4 +1,4 @@
-// What `compare` and `peers` have in common: measurements that take turns in blocks, and where their files go.
+// The options shared by `compare` and `peers`, which interleave their measurements in blocks.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -34,13 +34,13 @@ struct BlockOptions: ParsableArguments {
     var anySeed: UInt64 { seed ?? UInt64.random(in: 0..<1_000_000_000) }
 
     /// How often each side runs.
-    /// - Parameter rows: of the whole table.
+    /// - Parameter rows: the number of rows in the whole table.
     func blockCount(rows: Int) -> Int {
         let needed = PairedComparison.blocksNeeded(rows: rows)
         return blocks ?? (quick ? needed : max(needed, Self.blocksUsual))
     }
 
-    /// The measurements that were asked for; refuses words that none of them has in its name.
+    /// Returns the measurements that `--rows` selects. Throws if it selects none.
     func choose<Work>(among all: [Work], name: (Work) -> String) throws(LoadGenError) -> [Work] {
         guard let rows else { return all }
         let words = rows.split(separator: ";").map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
@@ -52,7 +52,7 @@ struct BlockOptions: ParsableArguments {
         return chosen
     }
 
-    /// Refuses what can't work: also a LoadGen that is not there or has no Server beside it.
+    /// Validates `--blocks` and `--loadgen`.
     func check() throws(LoadGenError) {
         if let blocks, !Self.blocksRange.contains(blocks) {
             throw .usage("--blocks must be between \(Self.blocksRange.lowerBound) and \(Self.blocksRange.upperBound)")

@@ -1,5 +1,5 @@
-// `LoadGen cluster`: a cluster for other programs, for as long as this one runs. Its end takes the cluster down, and
-// the data with it unless that is wanted.
+// `LoadGen cluster`: runs a cluster for other programs. On exit it stops the cluster and, without `--keep-data`,
+// removes the data.
 import ArgumentParser
 import Base
 import Foundation

@@ -1,5 +1,5 @@
-// `LoadGen compare`: holds positions of a switch, two commits or stored runs against each other on this machine.
-// Everything that can be wrong with the command line is answered before anything is built or started.
+// `LoadGen compare`: compares the values of an option, two commits, or stored runs on this machine. The command line is
+// validated before anything is built or started.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -38,7 +38,7 @@ struct CompareCommand: ParsableCommand, DirectCommand {
         try options.choose(among: Measurement.all(for: kind), name: \.name)
     }
 
-    /// Refuses what can't work.
+    /// Validates the arguments.
     func check() throws(LoadGenError) {
         if kind == .peers { throw .usage("other systems have a command of their own: LoadGen peers all") }
         let isAboutSides = kind == .commits || kind == .runs

@@ -1,4 +1,4 @@
-// `LoadGen doctor`: can this machine measure anything, now? Puts no load on it but a probe of the disk.
+// `LoadGen doctor`: checks whether this machine is fit for measurements right now. Runs only short probes.
 import ArgumentParser
 import Base
 import Foundation
@@ -22,7 +22,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         var verdict: Verdict
         var check: String
         var detail: String
-        /// What mends it; nil when nothing is to be done.
+        /// How to fix the problem; nil if there is no advice.
         var remedy: String?
     }
 
@@ -34,7 +34,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     private static let syncSecondsMin = 5e-6
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        // First, so that the other probes are not taken for somebody's load.
+        // Measure noise first, so that the other probes don't count as foreign load.
         let found = try noise() + floors() + [disk(), room(), Self.governor()] + machine()
         for finding in found {
             StandardOutput.write("\(finding.verdict.rawValue) \(finding.check): \(finding.detail)\n")
@@ -43,7 +43,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         return strict && found.contains { $0.verdict == .failure } ? .invalid : .success
     }
 
-    /// The rules by which runs are judged, on a machine that should do nothing.
+    /// Applies the noise checks of a run to the idle machine.
     private func noise() -> [Finding] {
         var log = NoiseLog()
         for second in 1...Self.watchedSeconds {

@@ -1,5 +1,5 @@
-// The options that every command of LoadGen knows, and their check. Each has a default; a wrong one is answered with a
-// sentence before anything is started.
+// The options shared by the commands that measure a cluster. Each has a default, and all are validated before anything
+// is started.
 import ArgumentParser
 import Base
 import Foundation
@@ -9,11 +9,11 @@ struct LabOptions: ParsableArguments {
     @Option(help: "Use this running cluster instead of starting one: any address of any node, host:port,…")
     var endpoints: String?
 
-    /// Of the self-test: a server that only knows SET and GET.
+    /// For the self-test: the address of a server that only knows SET and GET.
     @Option(help: .hidden)
     var scriptedServer: String?
 
-    /// Of `compare security`, which has time for more blocks without the other rows.
+    /// Measures only the headline rows, so that `compare security` has time for more blocks.
     @Flag(help: .hidden)
     var headlineOnly = false
 
@@ -113,7 +113,7 @@ struct LabOptions: ParsableArguments {
         "version", "tls",
     ]
 
-    /// The switches as the servers' own command line takes them; the servers check the words.
+    /// Returns the options to pass to the servers, which validate the values.
     /// - Parameter diskFaults: for the servers' --fault.
     private func switches(diskFaults: [String]) -> [String] {
         let disk = diskFaults.isEmpty ? nil : diskFaults.joined(separator: ",")
@@ -121,7 +121,7 @@ struct LabOptions: ParsableArguments {
             .flatMap { name, word in word.map { ["--" + name, $0] } ?? [] }
     }
 
-    /// The words of --fault: what happens to leaders, and what the servers do to their disks.
+    /// Splits the values of --fault into leader faults and disk faults.
     private func faults(_ kind: SuitePlan.Kind) -> (leader: [LeaderFault], disk: [String]) {
         let words = (fault ?? "").split(separator: ",").map(String.init)
         guard kind == .failover else { return ([], words) }
@@ -143,7 +143,7 @@ struct LabOptions: ParsableArguments {
         return plans
     }
 
-    /// What connects the nodes: what was asked for, else the least that can do what is needed.
+    /// Returns the requested network, or by default the simplest one that is sufficient.
     private func network(needsPartitions: Bool) throws(LoadGenError) -> NetworkKind {
         guard let network else { return needsPartitions ? .proxy : .loopback }
         guard let kind = NetworkKind(rawValue: network) else {
@@ -247,7 +247,7 @@ struct LabOptions: ParsableArguments {
         }
     }
 
-    /// What runs already, when it was named. Blocks the main thread until a cluster has said what it is.
+    /// Returns the external server or cluster, if one was given. Blocks the main thread during discovery.
     func externalTarget() throws(LoadGenError) -> Target? {
         if let scriptedServer { return .scripted(try SocketAddress(parsing: scriptedServer)) }
         guard let endpoints else { return nil }

@@ -1,11 +1,11 @@
-// From checked options to an exit status: sets the stage, runs the suite, prints and stores what came out.
+// Runs a lab command: prepares the target, runs the suite, prints and stores the results, and returns the exit status.
 import Base
 import Foundation
 import Glibc
 import LabKit
 
 enum LabRun {
-    /// A command that runs the lab, and the command line that says the same.
+    /// A lab command and its equivalent command line.
     typealias Stage = (command: any LabCommand, line: [String])
 
     /// Must be called on the main thread, which starts the servers.
@@ -72,7 +72,7 @@ enum LabRun {
                 + "measure topics alone (LoadGen broker, LoadGen search produce)")
     }
 
-    /// - Parameter results: where to keep what is measured while the run goes on; nil for nowhere.
+    /// - Parameter results: the folder for partial results during the run; nil writes none.
     private static func run(
         _ plan: SuitePlan, _ external: Target?, _ export: LiveExport, results: String?
     ) throws(LoadGenError) -> RunReport {
@@ -84,10 +84,10 @@ enum LabRun {
         if let external {
             target = external
         } else {
-            // The run's full name holds what the servers say of themselves, so it is not known before they run.
+            // The run's name includes facts that the servers report, so it is not known yet.
             let data = "\(folder)/.bench-data/\(started.compact)-\(getpid())"
             claim = try DataClaim(data, keepsData: plan.keepData)
-            // Before the ports of the nodes are chosen: they should not stay free for long.
+            // Probe before choosing the ports, so that the nodes bind them soon after the choice.
             report.machineFloors = MachineFloors.probe()
             target = try embedded(plan, folder: data)
             report.floor = try probe(folder: data)
@@ -96,7 +96,7 @@ enum LabRun {
         let suite = Suite(plan, target: target, report: report, started: started, partial: partial)
         export.follow(suite.progress.recorder)
         report = suite.run()
-        // Not after a failed start, which leaves what it had made: the next run removes that.
+        // A failed start skips this and leaves its files; the next run removes them.
         claim?.release()
         return report
     }
@@ -109,7 +109,7 @@ enum LabRun {
         let environment = RunEnvironment.capture(dataFolder: folder, checkout: checkout)
         let running = external?.running
         let nodes = running?.members.count ?? plan.nodes
-        // Servers that are still to be started say it later.
+        // Embedded servers report their facts later, once they run.
         let facts = running?.facts ?? ServerFacts()
         var identity = RunIdentity(
             host: environment.host, backend: facts.backend, allocator: facts.allocator, durability: facts.durability,
@@ -157,7 +157,7 @@ enum LabRun {
         StandardOutput.write(json ?? ConsoleReport.render(report, files: files))
     }
 
-    /// What a finished run tells its caller: lost data before anything else.
+    /// Returns the exit status of a finished run. Data loss has the highest priority.
     static func status(of report: RunReport, isStrict: Bool) -> ExitStatus {
         if report.dataCheckFailed { return .dataLost }
         switch report.state {

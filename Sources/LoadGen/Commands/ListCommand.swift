@@ -1,5 +1,5 @@
-// `LoadGen list`: what there is to run, to break and to compare with, one line each. Names come from the types that
-// parse them, so that nothing is listed that does not exist.
+// `LoadGen list`: lists commands, suites, scenarios, faults, options and drivers. Where possible, names come from the
+// types that parse them, so that the list stays correct.
 import ArgumentParser
 import Base
 
@@ -66,14 +66,14 @@ struct ListCommand: ParsableCommand, DirectCommand {
         return rows
     }
 
-    /// Of a comparison that moves one switch.
+    /// Returns the row for the option that a comparison varies.
     private static func switchRow(_ kind: ComparisonKind) -> Row {
         let name = kind.switches.first ?? .io
         let positions = kind.sides(executable: "").map { $0.position(name) }
         return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; told apart by compare " + kind.rawValue)
     }
 
-    /// As in the tables of results; those of `run` by their names there.
+    /// Named as in the result tables. The workloads of `run` are named as on its command line.
     private static let scenarios: [Row] =
         [
             Row("skiplist_*", "suite: one thread on the memtable's skip list, in this process"),

@@ -35,7 +35,7 @@ protocol DirectCommand {
 protocol LabCommand {
     var options: LabOptions { get }
     var kind: SuitePlan.Kind { get }
-    /// Changes what the options alone say.
+    /// Adapts the plan that was built from the shared options.
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError)
 }
 

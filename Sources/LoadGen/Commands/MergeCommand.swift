@@ -52,7 +52,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         return LabRun.status(of: merged, isStrict: strict)
     }
 
-    /// How many runs were merged, and which: other ones of the same start must not take the same folder.
+    /// Returns the count and a hash of the merged runs, so that merges with the same start time get different folders.
     static func suffix(for runs: [String]) -> String {
         let hash = runs.sorted().joined(separator: "\n").utf8.reduce(UInt64(runs.count)) {
             SeededRandom.mix($0 &* 31 &+ UInt64($1))
@@ -60,7 +60,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         return "-\(runs.count)-" + String(hash & 0xFFFF_FFFF | 1 << 32, radix: 16).dropFirst()
     }
 
-    /// Also from the log of a pod, where other lines stand before the report and behind it.
+    /// Reads a stored run, or a pod's log in which other lines surround the report.
     private func read(_ run: String) throws(LoadGenError) -> RunReport {
         var isFolder: ObjCBool = false
         guard FileManager.default.fileExists(atPath: run, isDirectory: &isFolder), !isFolder.boolValue else {

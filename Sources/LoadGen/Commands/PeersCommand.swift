@@ -1,5 +1,5 @@
-// `LoadGen peers`: Strata beside the systems that people know. Everything that can be wrong with the command line is
-// answered before anything is built or started.
+// `LoadGen peers`: compares Strata with well-known systems. The command line is validated before anything is built or
+// started.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -44,7 +44,7 @@ struct PeersCommand: ParsableCommand, DirectCommand {
         try PeersStage.run(self, arguments: arguments)
     }
 
-    /// How long and how much each measurement works.
+    /// The duration and size of each measurement.
     var size: MeasurementSize {
         var size = options.quick ? MeasurementSize.quick : .full
         size.serverSeconds = seconds ?? size.serverSeconds
@@ -52,7 +52,7 @@ struct PeersCommand: ParsableCommand, DirectCommand {
         return size
     }
 
-    /// Shorter than that of a log, because each measurement of keys has two windows: writes and reads.
+    /// Shorter than a log measurement, because a key-value measurement has two windows: writes and reads.
     var keyValueSeconds: Double { seconds ?? (options.quick ? 1 : 2) }
 
     var storageSize: StorageGroup.Size {
@@ -60,7 +60,7 @@ struct PeersCommand: ParsableCommand, DirectCommand {
             keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize)
     }
 
-    /// Refuses what can't work.
+    /// Validates the options.
     func check() throws(LoadGenError) {
         func check(_ name: String, _ value: Int?, _ range: ClosedRange<Int>) throws(LoadGenError) {
             guard let value, !range.contains(value) else { return }

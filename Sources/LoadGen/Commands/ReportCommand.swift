@@ -1,5 +1,5 @@
-// `LoadGen report`: the pages and files of runs that were stored before, made again; two runs side by side; the list of
-// all runs. It measures nothing and changes no result.
+// `LoadGen report`: regenerates the pages and files of stored runs, shows two runs side by side, or lists all runs. It
+// measures nothing and changes no result.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -66,7 +66,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         StandardOutput.write(paths.map { $0 + "\n" }.joined())
     }
 
-    /// Other names than run.json are those of published runs, many in a folder: they get a page beside them only.
+    /// A file not named run.json is a published run that shares its folder, so only a page is written beside it.
     private static func write(_ report: RunReport, from file: String) throws -> [String] {
         let url = URL(fileURLWithPath: file)
         if url.lastPathComponent == "run.json" {
@@ -109,7 +109,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         return nil
     }
 
-    /// Adds runs that the history does not have, as those of older versions, and writes the pages that are missing.
+    /// Adds runs that are missing from the history, such as those of older versions, and writes missing pages.
     private func all() throws -> [String] {
         let folder = results + "/runs"
         let known = Set(RunHistory.read(results: results).map(\.run))

@@ -1,4 +1,4 @@
-// `LoadGen reproduce`: the command line of a stored run, with its seed, and what is different here and now.
+// `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
 import ArgumentParser
 import Foundation
 import Glibc
@@ -37,13 +37,13 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         throw .failed("can't start \(executable): \(String(cString: strerror(errno)))")
     }
 
-    /// With the seed, which a run that was given none has drawn.
+    /// Returns the run's command line. Adds `--seed` if the run chose its seed at random.
     static func command(_ report: RunReport) -> [String] {
         let hasSeed = report.command.contains { $0 == "--seed" || $0.hasPrefix("--seed=") }
         return report.command + (hasSeed ? [] : ["--seed", "\(report.seed)"])
     }
 
-    /// What may change the numbers, as `then, now`.
+    /// Describes the differences between two environments that may change the results.
     static func differences(_ then: RunEnvironment, _ now: RunEnvironment) -> [String] {
         func text(_ environment: RunEnvironment) -> [(String, String)] {
             [
@@ -57,7 +57,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         return zip(text(then), text(now)).filter { $0.1 != $1.1 }.map { "\($0.0) was \($0.1), is \($1.1)" }
     }
 
-    /// For a shell.
+    /// Quotes a word for a shell, if necessary.
     static func quoted(_ word: String) -> String {
         let isPlain = !word.isEmpty && word.allSatisfy { $0.isLetter || $0.isNumber || "-_=./,:+%@".contains($0) }
         return isPlain ? word : "'" + word.replacing("'", with: "'\\''") + "'"

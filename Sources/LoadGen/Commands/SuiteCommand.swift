@@ -50,8 +50,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
         }
     }
 
-    /// The runs of a suite, with the options that were given for all of them. In a cluster that lives on nobody is
-    /// disturbed by `full`.
+    /// Returns the runs of a suite, each with the shared options. `full` skips failover on an external cluster.
     func stages(_ arguments: [String]) throws(LoadGenError) -> [LabRun.Stage] {
         var stages: [LabRun.Stage] = []
         for line in lines {
@@ -93,7 +92,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
         }
     }
 
-    /// Durable writes are fewer: each waits for the disk.
+    /// The command lines of the storage suite. `fillsync` writes fewer keys, because each write waits for the disk.
     static func storageLines(isQuick: Bool) -> [[String]] {
         let verbs = [
             "fillseq", "readseq", "fillrandom", "readrandom", "multireadrandom", "readmissing", "seekrandom",
@@ -105,7 +104,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
         ]
     }
 
-    /// What was typed beside the command's and the suite's name.
+    /// Returns the arguments without the names of the command and the suite.
     static func shared(_ arguments: [String]) -> [String] {
         var words: [String] = []
         for word in arguments.dropFirst() {

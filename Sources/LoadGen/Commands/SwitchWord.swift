@@ -1,4 +1,4 @@
-// The words of the switches on a command line: what is not a position of a switch is answered with those that are.
+// Parses option values. The error for an unknown value lists the valid ones.
 import ArgumentParser
 import IOBackend
 import Memory

@@ -1,4 +1,4 @@
-// `LoadGen trend`: the runs with which a measure took another level. Reads the history only.
+// `LoadGen trend`: finds the runs at which a metric shifted to a new level. Reads the history only.
 import ArgumentParser
 import LabKit
 

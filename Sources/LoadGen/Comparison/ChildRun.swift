@@ -7,14 +7,14 @@ import LabKit
 
 enum ChildRun {
     static let secondsMax = 300.0
-    /// After an interruption a child stops its servers and removes their data, or its keys in a cluster that lives on.
+    /// Time for an interrupted child to stop its servers and remove their data, or its keys in an external cluster.
     private static let graceSeconds = Footprint.removeSeconds + 20
 
     /// - Parameters:
     ///   - log: a file for all that the child prints; replaced.
-    ///   - watch: called with the child's number while it runs, and once after its end.
-    /// - Returns: what it printed.
-    /// - Throws: `interrupted`, or `failed` with the child's last words.
+    ///   - watch: called with the child's process id while it runs, and once after it exits.
+    /// - Returns: the child's output.
+    /// - Throws: `interrupted`, or `failed` with the child's last line of output.
     static func run(
         _ executable: String, _ arguments: [String], log: String, watch: (pid_t) -> Void = { _ in }
     ) throws(LoadGenError) -> String {
@@ -23,7 +23,7 @@ enum ChildRun {
 
     /// As ``run(_:_:log:watch:)``, for several command lines at the same time. The first that fails ends them all.
     /// - Parameters:
-    ///   - secondsMax: for all of them.
+    ///   - secondsMax: the time limit for all children together.
     ///   - accepted: exit codes that are no failure.
     static func together(
         _ executable: String, _ lines: [(arguments: [String], log: String)], secondsMax: Double,
@@ -61,7 +61,7 @@ enum ChildRun {
         String(decoding: FileManager.default.contents(atPath: log) ?? Data(), as: UTF8.self)
     }
 
-    /// All at once, so that each has the whole time to clear up. Does nothing to those that have ended.
+    /// Signals all running children at once, so that each has the whole grace period to clean up.
     private static func stop(_ children: [ChildProcess]) {
         for child in children { child.send(SIGTERM) }
         let deadline = MonotonicClock.now() + UInt64(graceSeconds * 1e9)

@@ -4,7 +4,7 @@ import Foundation
 import LabKit
 
 struct CommitBuild {
-    /// As the user wrote it, with the hash behind it if that says more.
+    /// The revision as the user wrote it plus the short hash, or only the hash if the user gave one.
     let name: String
     let commit: String
 
@@ -19,8 +19,7 @@ struct CommitBuild {
         name = commit.hasPrefix(word) ? short : "\(word) (\(short))"
     }
 
-    /// Makes the worktree and builds it, as far as that is not done yet. Call it before signals are taken, so that
-    /// Ctrl-C ends the build.
+    /// Creates and builds the worktree if necessary. Call it before `SignalThread` starts, so Ctrl-C stops the build.
     /// - Returns: the commit's LoadGen, with its Server beside it.
     func build(checkout: String, data: String) throws(LoadGenError) -> String {
         let folder = "\(data)/commits/\(commit.prefix(12))"

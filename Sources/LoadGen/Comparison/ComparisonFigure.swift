@@ -7,7 +7,7 @@ import LabKit
 struct RatioAxis {
     static let width = 180.0
     static let height = 24.0
-    /// Ratios that people know; each list reaches farther than the one before.
+    /// Sets of round tick values, ordered by increasing range.
     private static let ladders = [
         [0.95, 1, 1.05], [0.9, 1, 1.1], [0.8, 1, 1.25], [0.5, 1, 2], [0.25, 1, 4], [0.1, 1, 10],
         [0.01, 0.1, 1, 10, 100],
@@ -31,7 +31,7 @@ struct RatioAxis {
         return drawing
     }
 
-    /// The ratios that the rules of the rows below stand for.
+    /// Draws the tick labels above the rows.
     func drawHead(on drawing: inout Drawing, at origin: (x: Double, y: Double)) {
         for tick in ticks {
             let place = min(max(scale.place(tick), 14), Self.width - 14)

@@ -1,5 +1,5 @@
-// The model of a comparison's result: what result.json holds and what every other output is made from. Every sample is
-// in it, so that somebody else's statistics can be tried on it.
+// A comparison's result, as stored in result.json. All other outputs derive from it. It keeps every sample, so that
+// readers can apply their own statistics.
 import Foundation
 import LabKit
 
@@ -22,9 +22,9 @@ struct ComparisonRow: Codable, Hashable, Sendable {
     var ratio: Double
     var low: Double?
     var high: Double?
-    /// What two runs of the baseline differ by, as a part of 1.
+    /// The relative difference between two runs of the baseline, as a fraction.
     var noise: Double?
-    /// The smallest difference that the blocks would have shown in about three of four cases, as a part of 1.
+    /// The smallest relative difference that these blocks would detect in about three of four cases, as a fraction.
     var detectable: Double?
     /// Corrected for all rows (Holm).
     var pValue: Double?
@@ -63,9 +63,9 @@ struct ComparisonReport: Codable, Sendable {
     var started: String
     var seconds = 0.0
     var environment: RunEnvironment
-    /// False for stored runs: what the machine did between them counts as a difference.
+    /// False for stored runs, where changes in the machine's state also show up as differences.
     var isInterleaved = true
-    /// Asked for; each row says how many it has.
+    /// The requested number of blocks. A row may have fewer samples.
     var blocks: Int
     var seed: UInt64
     var quick: Bool
@@ -93,7 +93,7 @@ struct ComparisonReport: Codable, Sendable {
         return (isDifferent || !isJudged ? "" : "No difference beyond the noise. ") + "Rows: \(counts)."
     }
 
-    /// Nil for anything but what ``encoded()`` gives.
+    /// Decodes the output of `encoded()`; nil for any other data.
     static func decoded(_ json: Data) -> ComparisonReport? {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase

@@ -1,6 +1,6 @@
 // Runs the measurements of a comparison in blocks. A block runs every side once and the baseline twice, in random
-// order, and the next block runs the reverse: a drift of the machine meets all sides alike. What was measured before a
-// failure or an interruption is kept; half a block is not.
+// order. The next block reverses the order, so that drift affects all sides equally. After a failure or an
+// interruption, each measurement keeps its complete blocks.
 import Base
 import Foundation
 import Glibc
@@ -11,7 +11,7 @@ struct ComparedWork {
     let name: String
     /// The baseline first, and at least one more.
     let sides: [String]
-    /// What it gives, in the order of the figures.
+    /// The result rows, in the order of the figures.
     let rows: [(name: String, quantity: Quantity)]
     /// Measures one side (counted from 0) in new processes; `folder` is empty, and the seed is the same for all sides
     /// of a block. Returns a figure above 0 for each of `rows`.
@@ -25,12 +25,12 @@ final class ComparisonRun {
     /// Holds one folder of each running comparison.
     private let data: String
 
-    /// Block by block for each row: one value a side, the baseline's second one behind them.
+    /// Samples by row, then by block: one value per side, followed by the baseline's second value.
     private var samples: [String: [[Double]]] = [:]
     private(set) var failures: [(measurement: String, reason: String)] = []
     private(set) var steal = 0.0
 
-    /// - Precondition: all works have the same number of sides.
+    /// - Precondition: all measurements have the same number of sides.
     init(_ works: [ComparedWork], blocks: Int, seed: UInt64, data: String) {
         precondition(Set(works.map(\.sides.count)).count == 1, "the sides of a block run in one order")
         self.works = works
@@ -40,7 +40,7 @@ final class ComparisonRun {
     }
 
     /// Measures until all blocks are done.
-    /// - Throws: `interrupted`; `rows` then holds what there is.
+    /// - Throws: `interrupted`; `rows` then holds the results so far.
     func measure() throws(LoadGenError) {
         let folder = "\(data)/compare-\(getpid())"
         let claim = try DataClaim(folder)
@@ -83,7 +83,7 @@ final class ComparisonRun {
         StandardError.write("block \(block + 1)/\(blocks) \(work.name): \(shown.joined(separator: " · "))\n")
     }
 
-    /// What may be said about each row so far. A single block has samples and a ratio, and nothing more.
+    /// The results so far. After a single block, a row has only samples and a ratio.
     var rows: [ComparisonRow] {
         var rows: [ComparisonRow] = []
         var comparisons: [(row: Int, comparison: PairedComparison)] = []
@@ -126,7 +126,7 @@ final class ComparisonRun {
     /// alignment through all blocks (Mytkowicz et al., ASPLOS 2009). The steps visit every 16th byte of a page.
     static func padding(ofBlock block: Int) -> String { String(repeating: "x", count: block * 1584 % 4096) }
 
-    /// An empty folder, and nothing left to write back.
+    /// Recreates `folder` empty and flushes all dirty pages.
     private static func empty(_ folder: String) throws(LoadGenError) {
         do {
             if access(folder, F_OK) == 0 { try FileManager.default.removeItem(atPath: folder) }
@@ -144,7 +144,7 @@ struct ProcessorTimes {
     /// Given to other guests of the same host.
     var stolen: UInt64
 
-    /// Of /proc/stat; zeros where there is none.
+    /// Reads /proc/stat; returns zeros if the file is missing.
     static func now() -> ProcessorTimes {
         let text = String(decoding: FileManager.default.contents(atPath: "/proc/stat") ?? Data(), as: UTF8.self)
         let times = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst().prefix(8).map { UInt64($0) ?? 0 }

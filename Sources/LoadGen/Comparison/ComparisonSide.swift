@@ -1,10 +1,10 @@
-// What a comparison holds against each other: the same LoadGen with one switch in another position, or two builds.
+// The sides of a comparison: one build with different option values, or two builds.
 
-/// A switch whose positions can be compared; the raw value is its name on the command lines.
+/// An option whose values can be compared. The raw value is its name on the command line.
 enum ComparedSwitch: String, CaseIterable, Codable, Sendable {
     case io, allocator, engine, transport, security
 
-    /// What the servers run on unless something else is compared.
+    /// The value that is used when this option is not being compared.
     var standard: String {
         switch self {
         case .io: "posix"
@@ -20,17 +20,17 @@ struct ComparisonSide: Hashable, Sendable {
     var name: String
     /// Its LoadGen, with a Server in the same folder.
     var executable: String
-    /// Those that are not in their standard position.
+    /// The options that this side sets explicitly.
     var changed: [ComparedSwitch: String] = [:]
 
     func position(_ of: ComparedSwitch) -> String { changed[of] ?? of.standard }
 }
 
-/// What is compared: all but `peers` by `LoadGen compare`, which has a command of its own.
+/// The subject of a comparison. `peers` has its own command; `LoadGen compare` runs all others.
 enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     case backends, allocators, engines, transports, security, matrix, commits, runs, aa, peers
 
-    /// The switches that differ between the sides; measurements that depend on none of them are left out.
+    /// The options that differ between the sides. Measurements that depend on none of them are skipped.
     var switches: Set<ComparedSwitch> {
         switch self {
         case .backends: [.io]
@@ -44,7 +44,7 @@ enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         }
     }
 
-    /// The sides of a comparison of switches, the baseline first; `aa` compares a thing with itself.
+    /// The sides of a comparison of option values, the baseline first. `aa` has two identical sides.
     func sides(executable: String) -> [ComparisonSide] {
         func positions(_ of: ComparedSwitch, _ words: [String]) -> [ComparisonSide] {
             words.map { ComparisonSide(name: $0, executable: executable, changed: [of: $0]) }

@@ -1,4 +1,4 @@
-// From a checked command line to an exit status: finds or builds the sides, measures, prints and stores the result.
+// Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
 import Base
 import Foundation
 import LabKit
@@ -27,7 +27,7 @@ enum ComparisonStage {
         return try finish(result, results: command.options.results)
     }
 
-    /// Measures all works in as many blocks as the result says, and fills it; an interruption leaves the complete ones.
+    /// Runs all measurements for `result.blocks` blocks and fills `result`. An interruption keeps the complete blocks.
     /// - Parameter data: the folder that holds the data meanwhile.
     static func measure(
         _ works: [ComparedWork], into result: inout ComparisonReport, data: String
@@ -97,7 +97,7 @@ enum ComparisonStage {
             started: started.iso8601, environment: environment, blocks: blocks, seed: seed, quick: quick)
     }
 
-    /// Prints and writes the result. Things that are equal and were told apart mean that the instrument is wrong.
+    /// Prints and writes the result. Throws if `aa` found a difference, because the method is then unreliable.
     static func finish(_ result: ComparisonReport, results: String) throws(LoadGenError) -> ExitStatus {
         StandardOutput.write(ComparisonText.markdown(result))
         StandardError.write("written: \(try result.write(results: results))\n")

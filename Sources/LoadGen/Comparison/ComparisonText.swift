@@ -3,7 +3,7 @@ import LabKit
 import Telemetry
 
 enum ComparisonText {
-    /// At least three digits that count.
+    /// Formats a value with at least three significant digits, down to 0.01.
     static func figure(_ value: Double) -> String {
         value >= 100 ? NumberText.rate(value) : NumberText.fixed(value, value >= 10 ? 1 : value >= 1 ? 2 : 4)
     }
@@ -19,13 +19,13 @@ enum ComparisonText {
         row.pValue.map { $0 < 0.001 ? "< 0.001" : NumberText.fixed($0, 3) } ?? "–"
     }
 
-    /// The verdict; where none was found also what would have been.
+    /// The verdict. An unclear one also shows the smallest detectable difference.
     static func verdict(_ row: ComparisonRow) -> String {
         guard row.verdict == .unclear, let detectable = row.detectable else { return row.word }
         return "~ (could see ≥ \(percent(detectable)))"
     }
 
-    /// Where, what and how much.
+    /// Describes the machine, the commit and the size of the comparison.
     static func surroundings(_ result: ComparisonReport) -> String {
         let machine = result.environment
         var text = "\(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, Linux \(machine.kernel); commit "
@@ -66,7 +66,7 @@ enum ComparisonText {
         return text + (result.isInterleaved ? "\n\(explanation)\n" : "")
     }
 
-    /// Ratios by row and side; in bold what has a verdict.
+    /// Ratios by row and side. Significant differences are bold.
     private static func matrix(_ rows: [ComparisonRow]) -> String {
         let grid = ComparisonGrid(rows)
         guard let baseline = rows.first?.baselineSide else { return "" }

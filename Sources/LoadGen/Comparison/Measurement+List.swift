@@ -1,7 +1,7 @@
-// The measurements of `LoadGen compare`: all that the compared switches can change.
+// The measurements of `LoadGen compare`.
 
 extension Measurement {
-    /// Those whose figures can differ between the sides.
+    /// Returns the measurements that the compared options can affect.
     static func all(for kind: ComparisonKind) -> [Measurement] {
         if kind == .security {
             let scenarios = ["ingest", "kv_write", "kv_read", failover]
@@ -18,7 +18,7 @@ extension Measurement {
             ("append, write + fdatasync", append),
             ("append, durable write", append + ["--dsync"]),
             ("append, durable write, direct", append + ["--dsync", "--direct"]),
-            // Lone writes leave the ring alone as a rule; these rows say what they would cost on it.
+            // Single writes normally bypass the ring. These rows show their cost through the ring.
             ("append, durable write through the ring", append + ["--dsync", "--ring-alone"]),
             ("append, write + fdatasync through the ring", append + ["--ring-alone"]),
             ("random read QD1, buffered, cold at the start", reads),

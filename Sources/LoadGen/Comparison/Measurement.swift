@@ -1,6 +1,6 @@
-// What a comparison measures: each measurement is one run of LoadGen in a process of its own (server measurements start
-// three fresh servers), and gives one or more figures. A run that did not use what it was asked to use fails; a
-// fallback from io_uring to POSIX is never a figure under the wrong name.
+// A measurement is one run of LoadGen in its own process and gives one or more figures. Server measurements start three
+// fresh servers. A run fails if it did not use the requested options, so a fallback to POSIX is never reported as
+// io_uring.
 import Foundation
 import LabKit
 
@@ -19,12 +19,12 @@ enum Quantity: String, Codable, Sendable {
     var isSpeed: Bool { self == .rate || self == .latency }
 }
 
-/// How long and how much each measurement works.
+/// The duration and size of each measurement.
 struct MeasurementSize: Hashable, Sendable {
     var diskSeconds = 2.0
     var serverSeconds = 3.0
     var fileBytes = 512 << 20
-    /// Of the keys of each store.
+    /// Scales the number of keys in each store.
     var keyShare = 1.0
 
     static let full = MeasurementSize()
@@ -47,7 +47,7 @@ struct Measurement: Sendable {
     let name: String
     let work: Work
 
-    /// The switches that can change its figures.
+    /// The options that can affect the figures.
     var depends: Set<ComparedSwitch> {
         switch work {
         case .disk: [.io]
@@ -56,7 +56,7 @@ struct Measurement: Sendable {
         }
     }
 
-    /// What it gives, in the order of `figures`.
+    /// The result rows, in the order of `figures`.
     var rows: [(name: String, quantity: Quantity)] {
         switch work {
         case .disk: [(name, .rate)]
@@ -79,7 +79,7 @@ struct Measurement: Sendable {
     /// LoadGen's command line.
     /// - Parameters:
     ///   - folder: empty, for data and results.
-    ///   - seed: of keys and places; the same for all sides of a block.
+    ///   - seed: seeds keys and file offsets; the same for all sides of a block.
     func arguments(_ side: ComparisonSide, _ size: MeasurementSize, folder: String, seed: UInt64) -> [String] {
         func positions(_ switches: [ComparedSwitch]) -> [String] {
             switches.map { "--\($0.rawValue)=\(side.position($0))" }
@@ -142,8 +142,8 @@ struct Measurement: Sendable {
         throw .failed("ran on '\(ran)', not on \(wanted)")
     }
 
-    /// Of the lines that disk and storage share with db_bench: `fillseq : 1.2 micros/op 830000 ops/sec …`. Taken from
-    /// the time of an operation, which has more digits; that of a verb with threads is the rate of one thread.
+    /// Parses lines in db_bench's format: `fillseq : 1.2 micros/op 830000 ops/sec …`. The rate comes from micros/op,
+    /// which has more digits. With several threads it is the rate of one thread.
     static func rates(in output: String) -> [(name: String, rate: Double)] {
         output.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")

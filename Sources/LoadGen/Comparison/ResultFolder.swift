@@ -1,4 +1,4 @@
-// Files of results that are no runs: comparisons and costs. Each is written whole or not at all.
+// Writes the result files of comparisons and costs, each one atomically.
 import Foundation
 import LabKit
 

@@ -1,12 +1,11 @@
-// Compares runs that were stored before. They were not interleaved: what the machine did in the meantime counts as a
-// difference too, so no row ever gets a verdict.
+// Compares stored runs. They were not interleaved, so a difference may come from the machine. No row gets a verdict.
 import Base
 import Foundation
 import LabKit
 
 /// Two groups of stored runs.
 struct StoredRuns {
-    /// Runs on each side from which on a ratio has an interval.
+    /// The number of runs that each side needs for a confidence interval.
     static let intervalRunsMin = 10
 
     let baseline: [RunReport]
@@ -14,7 +13,7 @@ struct StoredRuns {
 
     /// - Parameters:
     ///   - sides: for each side the runs, separated by commas: an id, a folder, or the path of a run.json.
-    ///   - results: the folder whose `runs` holds ids.
+    ///   - results: the results folder; ids are looked up in its `runs` folder.
     init(_ sides: [String], results: String) throws(LoadGenError) {
         func read(_ side: String) throws(LoadGenError) -> [RunReport] {
             var reports: [RunReport] = []
@@ -111,7 +110,7 @@ struct StoredRuns {
         _ name: String, _ quantity: Quantity, _ before: [Double], _ after: [Double], seed: UInt64
     ) -> ComparisonRow {
         let (above, below) = quantity.isLessBetter ? (before, after) : (after, before)
-        // Of fewer the interval would be too short by far.
+        // With fewer runs the interval would be far too narrow.
         let hasInterval = min(before.count, after.count) >= Self.intervalRunsMin
         let ratio = hasInterval ? BootstrapRatio(above, by: below, isPaired: false)?.estimate(seed: seed) : nil
         let middles = [above, below, before, after].map { Sample($0).median ?? 0 }
@@ -121,7 +120,7 @@ struct StoredRuns {
             high: ratio?.high, verdict: .none, samples: ComparisonRow.Samples(baseline: before, side: after))
     }
 
-    /// In milliseconds; of an open loop from the intended start.
+    /// Returns a latency quantile in milliseconds. An open loop measures from the intended start.
     private static func latency(_ scenario: ScenarioResult, _ quantile: Double) -> Double? {
         let quantiles = (scenario.response ?? scenario.service)?.quantiles
         return quantiles?.first { $0.quantile == quantile }.map { $0.seconds * 1000 }

@@ -1,6 +1,5 @@
-// What it takes to bring a member back that lacks a gibibyte: how fast it is sent, against what the disk can take, and
-// what clients feel of it meanwhile. A transfer takes a second or two, in which 1 % of the clients' writes are two or
-// three: their p99 is that of all rounds' writes together.
+// Measures the catch-up of a member that lacks a gibibyte: the transfer rate relative to the disk's, and the effect on
+// client latency. A transfer takes a second or two, too short for a p99, so the writes of all rounds are pooled.
 import Base
 import Glibc
 import LabKit
@@ -49,7 +48,7 @@ extension CostLab {
             throw .failed("\(meanwhile.count) writes meanwhile say nothing of a p99; take more --rounds")
         }
         let quiet = rounds.compactMap { Sample($0.before).quantile(0.99) }
-        // Against the usual round's: a stall of the disk in one quiet phase must not lend the transfer room.
+        // Use the median round, so that a disk stall in one quiet phase does not loosen the limit.
         let usual = Sample(quiet).median ?? p99
         return [
             .median(.catchup, "sent to the member", "MiB", rounds.map(\.receivedMiB)),
@@ -65,7 +64,7 @@ extension CostLab {
     }
 
     private func diskRate() throws(LoadGenError) -> Double {
-        // The cluster of the round before has taken it along.
+        // Closing the previous round's cluster removed the folder.
         try ResultFolder.create(folder)
         do {
             return try DiskFloor.transferRate(folder: folder) / Self.mib
@@ -78,7 +77,7 @@ extension CostLab {
         let late = (try cluster.waitForLeader() + 1) % cluster.nodes.count
         _ = cluster.kill(late)
         let leader = cluster.nodes[try cluster.waitForLeader()]
-        // Each key once: what is overwritten would not have to be sent. A tenth more than is asked for, to be sure.
+        // Write each key once, because overwritten values need no transfer. Add a margin of 10 %.
         let count = command.mib * Int(Self.mib) / Self.bulkValueBytes * 11 / 10
         try fill(leader, clients: Self.bulkClients, count: count, valueBytes: Self.bulkValueBytes, seed: seed)
         try settle(cluster)
@@ -110,7 +109,7 @@ extension CostLab {
     }
 
     /// Starts the member after a quiet time and waits until it has everything.
-    /// - Returns: also when the quiet time began and ended, and when the first bytes and the last had come.
+    /// - Returns: the round and four times: start and end of the quiet phase, start and end of the transfer.
     private func transfer(
         _ cluster: EmbeddedCluster, to late: Int
     ) throws(LoadGenError) -> (CatchUpRound, [UInt64]) {
@@ -146,8 +145,8 @@ extension CostLab {
         return (round, [quiet, started, first.time, done])
     }
 
-    /// Waits until what the writes left behind is done: compactions, and dirty pages, would hold up clients before the
-    /// transfer and not, or less, meanwhile.
+    /// Waits for compactions and the write-back of dirty pages. They would slow clients more before the transfer than
+    /// during it.
     private func settle(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let deadline = MonotonicClock.now() + UInt64(Self.settleSecondsMax * 1e9)
         func usage() -> [ProcessUsage] {

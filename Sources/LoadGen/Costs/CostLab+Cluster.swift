@@ -8,7 +8,7 @@ extension CostLab {
     private static let idleSeconds = 20.0
     private static let idleShareMax = 0.02
 
-    /// Every node syncs for many writes at once: what counts is how many.
+    /// Measures each node's log syncs per committed write, which shows how well group commit works.
     func syncs() throws(LoadGenError) -> [CostRow] {
         try withCluster { cluster throws(LoadGenError) in
             let leader = cluster.nodes[try cluster.waitForLeader()]

@@ -1,5 +1,5 @@
-// Holds the storage engine's memory against its budget: a mixed load over more data than fits, under each allocator, in
-// a process of its own. Peak and steady memory are what the kernel counts for the whole process.
+// Checks the storage engine's memory against its budget. One process per allocator runs a mixed load over more data
+// than fits. Peak and steady memory are the kernel's figures for the whole process.
 import Foundation
 import LabKit
 import Memory
@@ -7,7 +7,7 @@ import Memory
 extension CostLab {
     private static let threads = 2
     private static let valueBytes = 400
-    /// Above the budget: the program, its libraries and what no budget can foresee.
+    /// The allowed ratio of memory to budget. The excess covers the program, its libraries and untracked memory.
     private static let excessMax = 1.1
     /// For opening the store and closing it.
     private static let extraSeconds = 300.0

@@ -1,6 +1,5 @@
-// Counts the costs that were asked for, each in a cluster or a process of its own, and stores what came out. What one
-// cost could not be counted for is said, and the others still are. Must be used on the main thread, which starts the
-// processes.
+// Measures the requested costs, each in its own cluster or process, and stores the results. A failed measurement is
+// reported and does not stop the others. Must be used on the main thread, which starts the processes.
 import Base
 import Foundation
 import Glibc
@@ -128,7 +127,7 @@ private struct KeyFiller: ClosedLoopWorkload {
     var isExhausted: Bool { issued == count }
 
     mutating func begin(_ client: Int) {
-        // Steps of an odd size meet each 32-bit number once.
+        // Multiplying by an odd number permutes the 32-bit numbers.
         current[client] = issued &* 2_654_435_769
         issued += 1
     }
@@ -146,7 +145,7 @@ private struct KeyFiller: ClosedLoopWorkload {
 }
 
 extension NodeProbe {
-    /// What a node's /metrics say, each metric summed over its labels; nil when there is no answer.
+    /// Reads metrics from the node, each summed over its labels; nil if the node does not answer.
     func metrics(_ names: [String]) -> [Double]? {
         get("/metrics", seconds: 2).map { Self.metrics(names, in: String(decoding: $0, as: UTF8.self)) }
     }

@@ -1,23 +1,23 @@
-// The model of a result of `LoadGen costs`, and its forms. Every sample is in it.
+// The result of `LoadGen costs`, with every sample, and its output formats.
 import LabKit
 import Telemetry
 
-/// One figure, what it is made from, and what it has to keep.
+/// One figure with its samples and limits.
 struct CostRow: Codable, Hashable, Sendable {
     var cost: String
     var measure: String
     var unit: String
-    /// One of each node or round, in their order.
+    /// One sample per node or round, in order.
     var samples: [Double]
-    /// What is judged.
+    /// The value that is checked against the limits.
     var value: Double
-    /// Of the median, at 95 %; from six samples on.
+    /// With `high`, the 95 % confidence interval of the median. Needs at least six samples.
     var low: Double?
     var high: Double?
     var atMost: Double?
     var atLeast: Double?
 
-    /// The greatest sample: of the node that works hardest.
+    /// A row whose value is the greatest sample, e.g. that of the busiest node.
     static func greatest(
         _ cost: CostsCommand.Cost, _ measure: String, _ unit: String, _ samples: [Double], atMost: Double? = nil
     ) -> CostRow {
@@ -45,7 +45,7 @@ struct CostRow: Codable, Hashable, Sendable {
         atMost.map { "≤ " + ComparisonText.figure($0) } ?? atLeast.map { "≥ " + ComparisonText.figure($0) }
     }
 
-    /// Of all forms for people.
+    /// The table cells for Markdown and HTML.
     fileprivate var cells: [String] {
         let interval = low.flatMap { low in
             high.map { "\(ComparisonText.figure(low)) … \(ComparisonText.figure($0))" }

@@ -1,5 +1,5 @@
-// `LoadGen costs`: what a cluster and a store need, in counts rather than in rates. Everything that can be wrong with
-// the command line is answered before anything is built or started.
+// `LoadGen costs`: measures the resources that a cluster and a store need, in counts rather than rates. The command
+// line is validated before anything is built or started.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -74,7 +74,7 @@ struct CostsCommand: ParsableCommand, DirectCommand {
     /// In the order in which they are measured.
     var chosen: [Cost] { costs.isEmpty ? [.syncs, .idle, .catchup] : costs }
 
-    /// Refuses what can't work.
+    /// Validates the options.
     func check() throws(LoadGenError) {
         func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
             guard !range.contains(value) else { return }

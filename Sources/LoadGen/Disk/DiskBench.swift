@@ -1,5 +1,5 @@
-// The loops of `LoadGen disk` and what they measured. One thread; the file is made, written and synced before the clock
-// starts. A short read or a failed operation ends the run: a figure with errors in it is none.
+// The single-threaded loops of `LoadGen disk`. The file is prepared and synced before timing starts. A short read or a
+// failed operation ends the run, because errors would invalidate the figure.
 import Base
 import FileIO
 import Foundation
@@ -16,7 +16,7 @@ struct DiskBench {
     static func run(_ command: DiskCommand) throws(LoadGenError) -> String {
         try command.check()
         var options = UringOptions()
-        // The logs of a turn go in with one call; the reads of a batch one by one, so that the device is busy at once.
+        // Submit the writes to all logs in one call. Submit reads one by one, so that the device starts at once.
         options.inFlightMax = max(command.depth, command.logs)
         options.perEnterMax = max(command.perEnter, command.logs)
         if command.ringAlone { options.batchMin = 1 }
@@ -59,10 +59,9 @@ struct DiskBench {
         }
     }
 
-    /// Requests of one batch: several depths, so that the device stays busy while a batch goes round.
+    /// Requests per batch: a multiple of the queue depth, so that the device stays busy.
     private static func batch(_ depth: Int) -> Int { depth == 1 ? 1 : depth * 16 }
 
-    /// Of each file.
     private var fileBytes: Int { command.fileSize / command.logs }
 
     private func prepare(_ path: String) throws(FileIOError) {
@@ -135,14 +134,14 @@ struct DiskBench {
             tally.operations += 1
             tally.latencies.record(now - last)
             last = now
-            // The file must be in its state for every append that counts.
+            // Stop at the end of the prepared range: later appends would measure a growing file.
             if command.file != .growing, position + command.blockSize > command.fileSize { break }
         }
         tally.seconds = MonotonicClock.seconds(from: begun, to: last)
         return tally
     }
 
-    /// A block to each log, all durable before the next turn: what a node does whose partitions all have entries.
+    /// Appends one durable block to each log per turn, like a node with new entries in all partitions.
     private func append(_ files: [any File], _ memory: UnsafeRawBufferPointer) throws(FileIOError) -> Tally {
         var tally = Tally()
         let block = UnsafeRawBufferPointer(rebasing: memory[..<command.blockSize])
@@ -179,7 +178,7 @@ struct DiskBench {
         }
     }
 
-    /// `randread : 12.3 micros/op 81234 ops/sec …; key=value …`: the fields that Scripts/peers reads.
+    /// Formats `randread : 12.3 micros/op 81234 ops/sec …; key=value …`, which `Measurement` parses.
     private func line(_ tally: Tally, _ choice: IOBackend) -> String {
         let rate = Double(tally.operations) / max(tally.seconds, 1e-9)
         let name = command.pattern.rawValue + String(repeating: " ", count: 10 - command.pattern.rawValue.count)

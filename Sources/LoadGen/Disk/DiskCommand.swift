@@ -1,5 +1,5 @@
-// The command line of `LoadGen disk`: one pattern of disk I/O through one backend of Strata's, to be held against what
-// fio does with the same pattern. Everything is checked here, before a file is touched.
+// The command line of `LoadGen disk`: runs one I/O pattern through one backend, for comparison with fio. Options are
+// validated before any file is touched.
 import ArgumentParser
 import FileIO
 import IOBackend
@@ -9,11 +9,11 @@ import LabKit
 enum DiskPattern: String, ExpressibleByArgument, CaseIterable {
     /// Blocks at random places of a file that was written before.
     case randread
-    /// Blocks one behind the other, each durable before the next.
+    /// Sequential blocks, each durable before the next.
     case append
 }
 
-/// What the file of an append is at the start.
+/// The initial state of the file for `append`.
 enum DiskFileState: String, ExpressibleByArgument, CaseIterable {
     /// Empty: each append makes the file longer.
     case growing

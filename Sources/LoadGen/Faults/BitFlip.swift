@@ -9,7 +9,7 @@ struct BitFlip: Hashable, Sendable {
     let path: String
     let position: UInt64
     let mask: UInt8
-    /// The bytes around it as they were; a file that has changed there since is left alone.
+    /// The original bytes around the bit. If they have changed since, the flip is not reverted.
     private let neighbours: [UInt8]
     private let start: UInt64
 

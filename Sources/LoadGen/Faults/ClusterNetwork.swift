@@ -1,4 +1,4 @@
-// Whatever connects the nodes of the embedded cluster, and the partitions that it can make of it.
+// The network between the nodes of the embedded cluster, and its partitions.
 import LabKit
 
 /// How nodes reach each other.
@@ -16,7 +16,7 @@ enum ClusterNetwork {
     case proxy(FaultProxy)
     case namespaces(NamespaceNetwork)
 
-    /// Cuts the way from one node to another. A kernel's network is always a black hole.
+    /// Cuts one direction of a link. Namespaces ignore `cut` and always drop packets.
     func cut(from: Int, to: Int, _ cut: LinkCut = .held) throws(LoadGenError) {
         switch self {
         case .loopback:
@@ -26,7 +26,7 @@ enum ClusterNetwork {
         }
     }
 
-    /// Cuts a node off from all others; one way only when asked.
+    /// Cuts a node off from all others, in one or both directions.
     func isolate(
         _ node: Int, of nodes: Int, incoming: Bool = true, outgoing: Bool = true, _ cut: LinkCut = .held
     ) throws(LoadGenError) {

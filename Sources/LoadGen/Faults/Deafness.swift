@@ -1,6 +1,6 @@
-// Makes a socket lose every packet that comes for it, without root: a filter that keeps nothing, on that socket alone.
-// The other end sees what a dead network shows: no acknowledgements, no refusals, connections that hang; its kernel
-// sends again by its own timers, which go on after the filter is gone. Linux only.
+// Drops all incoming packets of one socket with a socket filter, without root. The peer sees a dead network: no
+// acknowledgements, no resets, hanging connections. Its kernel's retransmission backoff continues after the filter is
+// removed. Linux only.
 import Glibc
 
 enum Deafness {

@@ -1,28 +1,28 @@
-// What trials of a failover need of a cluster, whether LoadGen started it or only may ask it to move its leaders.
+// The interface between failover trials and a cluster, embedded or external.
 import Base
 import Glibc
 import LabKit
 import StrataClient
 
 protocol DisturbableCluster {
-    /// Of the members, as they call each other.
+    /// The members' node ids.
     var names: [String] { get }
     /// The same members, over HTTP.
     var probes: [NodeProbe] { get }
     var respEndpoints: [SocketAddress] { get }
-    /// Those that LoadGen started.
+    /// The processes that LoadGen started.
     var processes: [(name: String, pid: pid_t)] { get }
 
     /// Indices of the members that should answer now.
     var reachable: [Int] { get }
-    /// Does it to a member.
-    /// - Returns: when, just before.
+    /// Injects `fault` into a member.
+    /// - Returns: the time just before the injection.
     func inject(_ fault: LeaderFault, at index: Int) throws(LoadGenError) -> UInt64
-    /// Undoes it: the member is there again, though it may have a lot to catch up on.
+    /// Undoes `fault`. Does not wait for the member to catch up.
     func undo(_ fault: LeaderFault, at index: Int) throws(LoadGenError)
     /// Throws when a member that should run has ended.
     func checkAlive() throws(LoadGenError)
-    /// What the members said last, for an error.
+    /// The last lines of the members' logs, for an error message.
     func logTails() -> String
 }
 
@@ -52,8 +52,8 @@ extension DisturbableCluster {
         return nil
     }
 
-    /// Asks the member that leads the keys to hand them over to the next one that can lead them.
-    /// - Returns: when, just before.
+    /// Asks the key-value leader to transfer leadership, trying the other members in turn.
+    /// - Returns: the time just before the successful request.
     func transfer(from index: Int) throws(LoadGenError) -> UInt64 {
         var refusal = "there is no other member"
         for step in 1..<max(names.count, 1) {
@@ -64,8 +64,8 @@ extension DisturbableCluster {
         throw .cluster("\(names[index]) hands its keys over to nobody: \(refusal)")
     }
 
-    /// Makes a member lead the keys that led them before.
-    /// - Returns: why it does not lead them after `seconds`; nil when it does.
+    /// Transfers key-value leadership back to the member at `index`.
+    /// - Returns: nil on success, or the reason why the member does not lead after `seconds`.
     func handBack(to index: Int, seconds: Double = 10) -> String? {
         var problem = "nobody leads them"
         let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
@@ -79,7 +79,7 @@ extension DisturbableCluster {
         return problem
     }
 
-    /// - Returns: what the leader says against it, if it does.
+    /// - Returns: the error message, or nil on success.
     private func handOver(from index: Int, to target: Int) -> String? {
         probes[index].refusal(
             "POST", "/cluster/transfer", json: "{\"to\":\"\(names[target])\",\"group\":\"keyvalue\"}", seconds: 5)
@@ -92,7 +92,7 @@ extension EmbeddedCluster: DisturbableCluster {
     var reachable: [Int] { nodes.indices.filter { nodes[$0].process != nil && !nodes[$0].isDisturbed } }
 }
 
-/// A cluster that lives on: all that is done to it is to move the leadership of its keys.
+/// An external cluster. Its only fault is a transfer of key-value leadership.
 struct TransferringCluster: DisturbableCluster {
     let names: [String]
     let probes: [NodeProbe]

@@ -1,8 +1,7 @@
-// The network between the nodes of the embedded cluster, as a program: every connection of one node to another goes
-// through it, and it can cut a direction, delay it, or break connections, without root and without touching the kernel.
-// Each directed pair of nodes has a loopback address of its own, so that who talks to whom is known without reading a
-// byte. A cut loses nothing by itself: bytes wait, as they do in a kernel that sends again, and arrive late when the
-// cut heals, unless the cut closes connections (``LinkCut``).
+// A TCP proxy for all connections between the nodes of the embedded cluster. It can cut or delay one direction and
+// break connections, without root. Each directed pair of nodes has its own loopback address, so the proxy knows sender
+// and receiver without parsing traffic. Unless a cut closes connections (`LinkCut`), it loses no bytes: they arrive
+// after it heals, as with TCP retransmission.
 import Base
 import Glibc
 import LabKit
@@ -10,7 +9,7 @@ import Synchronization
 
 /// One listener: connections from one node to one port of another.
 struct ProxyLink: Hashable, Sendable {
-    /// Numbers of nodes.
+    /// `from` and `to` are node indices.
     var from: Int
     var to: Int
     var listen: SocketAddress
@@ -64,7 +63,7 @@ final class FaultProxy: Sendable {
 
     private var current: [[LinkRules]]? { shared.withLock { $0.isStopping ? nil : $0.rules } }
 
-    /// Changes the rules; in force for every byte that is not on its way out yet.
+    /// Changes the rules. A cut also stops queued bytes; a delay applies only to bytes that are read later.
     func change(_ body: (inout [[LinkRules]]) -> Void) {
         shared.withLock { body(&$0.rules) }
         wake()

@@ -1,6 +1,5 @@
-// What a trial of a failover does to the leader, or to one node after the other, and how it is undone. Every fault here
-// hits one node that is alive and can be undone within a bound; what an embedded cluster can't do to its processes does
-// not belong here.
+// The faults of a failover trial. Each hits one running node, usually the leader, and can be undone in bounded time. An
+// embedded cluster supports all of them.
 
 enum LeaderFault: String, Hashable, Sendable, CaseIterable {
     /// SIGKILL; its sockets close, and clients and peers know at once.
@@ -18,7 +17,7 @@ enum LeaderFault: String, Hashable, Sendable, CaseIterable {
     /// SIGTERM and a start at once, of one node after the other whether it leads or not: what an upgrade does. The
     /// trial lasts until the node has caught up, so that its return counts too.
     case rollingRestart = "rolling-restart"
-    /// Asked over HTTP to hand the keys over to another member: all that is done to a cluster that lives on.
+    /// A transfer of key-value leadership, requested over HTTP. The only fault allowed on an external cluster.
     case transfer
     /// Its disk takes no write and no sync any more, without an error.
     case diskStall = "disk-stall"
@@ -33,7 +32,7 @@ enum LeaderFault: String, Hashable, Sendable, CaseIterable {
     /// What the servers' disks must be able to do.
     var diskFaults: [String] { self == .diskStall ? ["disk-control"] : [] }
 
-    /// Whether the node stays a member whose word about the leader counts.
+    /// Whether the node keeps running and answering during the fault.
     var leavesNodeTalking: Bool {
         switch self {
         case .kill, .pause, .graceful, .rollingRestart: false

@@ -1,4 +1,4 @@
-// What happens to bytes on their way from one node to another, and how many they were.
+// The fault rules and byte counters of the links between nodes.
 import Base
 import LabKit
 import Synchronization
@@ -7,8 +7,8 @@ import Synchronization
 enum LinkCut: Hashable, Sendable {
     /// Bytes wait and arrive at the moment of healing: kinder than a network.
     case held
-    /// A network that drops packets: nothing is closed, nothing is acknowledged, attempts to connect hang, and what met
-    /// the cut goes on when the sender's kernel sends it again, which after a long cut is long after the healing.
+    /// Packets are dropped: nothing is closed or acknowledged, and connection attempts hang. Traffic resumes at the
+    /// sender's next retransmission, which can be long after a long cut has healed.
     case blackHole
     /// Connections end at once, and none can be made.
     case closed
@@ -19,22 +19,22 @@ struct LinkRules: Hashable, Sendable {
     /// Nothing arrives, and no connection can be made while either direction is cut.
     var cut: LinkCut?
     var delayNanoseconds: UInt64 = 0
-    /// The delay of each piece is up to this much longer or shorter.
+    /// The delay of each chunk varies by up to this much in both directions.
     var jitterNanoseconds: UInt64 = 0
-    /// Of a million pieces of up to 64 KiB, how many are lost: the stream stands still until they would have been sent
-    /// again, one round trip and ``retransmissionNanoseconds`` later.
+    /// Lost chunks per million chunks of up to 64 KiB. A loss stalls the stream for one round trip plus
+    /// `retransmissionNanoseconds`.
     var lossPerMillion = 0
-    /// Of a million pieces of up to 64 KiB, how many break the connection that they are on.
+    /// Broken connections per million chunks of up to 64 KiB.
     var resetsPerMillion = 0
 
     var isCut: Bool { cut != nil }
-    /// How much longer a lost piece takes.
+    /// The extra delay of a lost chunk.
     var lossNanoseconds: UInt64 { 2 * delayNanoseconds + Self.retransmissionNanoseconds }
 
     /// The shortest time after which a kernel sends again: Linux's TCP_RTO_MIN.
     static let retransmissionNanoseconds: UInt64 = 200_000_000
 
-    /// How long a piece is on its way, unless those before it take longer.
+    /// Draws the delay of one chunk. The chunk also waits for all earlier chunks.
     func delay(_ random: inout SeededRandom) -> UInt64 {
         var delay = delayNanoseconds
         if jitterNanoseconds > 0 {

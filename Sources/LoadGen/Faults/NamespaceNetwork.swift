@@ -1,7 +1,6 @@
-// The network between the nodes of the embedded cluster, made by the kernel: each node in a network namespace of its
-// own, all on one bridge, cut by routes into a pair of devices that nobody listens on. Needs root and iproute2. What
-// the proxy does for bytes this does for packets: they are lost without a word to the sender, acknowledgements too, and
-// TCP's own timers decide when a healed connection goes on.
+// A kernel network for the embedded cluster: one network namespace per node, all on one bridge. A cut routes packets
+// into an unused veth pair. Packets and acknowledgements are dropped silently, and TCP's timers decide when a healed
+// connection resumes. Needs root and iproute2.
 import Foundation
 import Glibc
 import LabKit
@@ -62,10 +61,10 @@ final class NamespaceNetwork {
     /// What to put before a node's command line.
     func entry(_ node: Int) -> [String] { ["/usr/sbin/ip", "netns", "exec", space(node)] }
 
-    /// Lets nothing pass from one node to another any more.
+    /// Drops all packets from one node to another.
     func cut(from: Int, to: Int) throws(LoadGenError) { try cut(from: from, to: host(to)) }
 
-    /// Lets nothing that a node answers reach this process any more, acknowledgements included.
+    /// Drops all packets from a node to this process, including acknowledgements.
     func cutFromClients(_ node: Int) throws(LoadGenError) { try cut(from: node, to: clients) }
 
     private func cut(from: Int, to address: String) throws(LoadGenError) {
@@ -77,7 +76,7 @@ final class NamespaceNetwork {
         for node in 0..<nodes { try run("-n", space(node), "route", "flush", "dev", Self.hole, "scope", "link") }
     }
 
-    /// Removes everything again. What is not there is of no interest.
+    /// Removes the namespaces and devices, ignoring errors.
     func close() {
         for node in 0..<nodes {
             _ = CommandCapture.run([Self.ip, "link", "del", link(node)])
@@ -86,7 +85,7 @@ final class NamespaceNetwork {
         _ = CommandCapture.run([Self.ip, "link", "del", bridge])
     }
 
-    /// Removes what a process that was killed had made. Its devices go with their namespaces.
+    /// Removes the namespaces and the bridge of a killed process. Other devices go with their namespaces.
     static func removeLeftovers(of pid: pid_t) {
         let spaces = (try? FileManager.default.contentsOfDirectory(atPath: "/run/netns")) ?? []
         let left = spaces.filter { $0.hasPrefix("st\(pid)n") }
@@ -95,7 +94,7 @@ final class NamespaceNetwork {
         _ = CommandCapture.run([ip, "link", "del", "st\(pid)br"])
     }
 
-    /// This process's address there.
+    /// This process's address on the bridge.
     private var clients: String { "\(subnet).254" }
     private var bridge: String { prefix + "br" }
     private func space(_ node: Int) -> String { "\(prefix)n\(node + 1)" }

@@ -1,6 +1,5 @@
-// The fault proxy's thread: accepts, reads, holds back, writes, with poll(2) and nothing else. Bounded: a direction
-// that holds its share of bytes is not read from, so that a cut or slow link pushes back on its sender as a real one
-// does.
+// The fault proxy's poll(2) loop: accepts, reads, delays and writes. It stops reading a direction whose buffer is full,
+// so a cut or slow link applies backpressure to its sender, as a real link does.
 import Base
 import Glibc
 import LabKit
@@ -24,20 +23,20 @@ struct ProxyLoop: ~Copyable {
     }
 
     private enum Phase {
-        /// A direction is cut: its server has not been called yet.
+        /// Accepted, but not connected to the server yet. Lasts while a direction is cut.
         case held
         case connecting
         case open
         case closed
     }
 
-    /// Side 0 is who called, side 1 who was called; flow n reads from side n.
+    /// Side 0 is the client and side 1 the server; flow n reads from side n.
     private struct Connection {
         var link: Int
         var sockets: [Int32]
         var flows: [Flow]
         var phase = Phase.held
-        /// Sockets that lose what comes for them: the way from their node is a black hole.
+        /// Whether each socket drops incoming packets, because the link from its node is a black hole.
         var areDeaf = [false, false]
     }
 
@@ -51,7 +50,7 @@ struct ProxyLoop: ~Copyable {
     private let links: [ProxyLink]
     private let listeners: [Int32]
     private let waking: Int32
-    /// Of the listeners: nothing reaches those of a black hole.
+    /// Whether each listener drops incoming packets, because its link is a black hole.
     private var areDeaf: [Bool]
     private var connections: [Connection] = []
     private var random: SeededRandom
@@ -68,8 +67,8 @@ struct ProxyLoop: ~Copyable {
         random = SeededRandom(seed: seed, stream: 4242)
     }
 
-    /// Waits for something to do, and does it under the rules that are in force after the wait. Ends early when they
-    /// change. Returns false when there are none any more.
+    /// Waits for events or a rule change, then handles the events under the newest rules. Returns false when `current`
+    /// returns nil, which stops the proxy.
     mutating func turn(_ current: () -> [[LinkRules]]?) -> Bool {
         guard var rules = current() else { return false }
         now = MonotonicClock.now()
@@ -130,7 +129,7 @@ struct ProxyLoop: ~Copyable {
         !flow.sourceEnded && flow.waitingBytes < Self.waitingBytesMax && !isCut(flow, rules)
     }
 
-    /// Milliseconds until the next delayed piece is due.
+    /// Milliseconds until the next delayed chunk is due.
     private func pause(_ rules: [[LinkRules]]) -> Int32 {
         var pause = Self.pauseMillisecondsMax
         for connection in connections {
@@ -142,8 +141,8 @@ struct ProxyLoop: ~Copyable {
         return pause
     }
 
-    /// Applies what the rules say about links and connections as a whole: a black hole makes sockets deaf, a closing
-    /// cut ends connections, and where nothing is cut servers are called.
+    /// Applies cuts: a black hole drops incoming packets, a closing cut ends connections, and waiting connections
+    /// without a cut connect to their servers.
     private mutating func obey(_ rules: [[LinkRules]]) {
         for link in links.indices {
             let isDeaf = [rules[links[link].from][links[link].to], rules[links[link].to][links[link].from]]
@@ -185,8 +184,7 @@ struct ProxyLoop: ~Copyable {
                 link: link, sockets: [socket, -1], flows: [Flow(from: from, to: to), Flow(from: to, to: from)]))
     }
 
-    /// Calls the server of a connection as soon as no direction is cut, but never for a caller that has given up
-    /// meanwhile.
+    /// Connects to the server once no direction is cut, unless the client has closed its connection meanwhile.
     private mutating func call(_ index: Int, _ cuts: [LinkCut?]) {
         if hasLeft(connections[index].sockets[0]) { return end(index) }
         guard cuts.allSatisfy({ $0 == nil }) else { return }

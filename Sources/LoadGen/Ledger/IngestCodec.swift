@@ -1,5 +1,5 @@
-// The record batches of the ingest workload, computed from the number of a batch alone: what comes back can be compared
-// byte for byte without having been kept.
+// Computes the ingest workload's record batches from their numbers, so that reads can be checked byte for byte without
+// storing the batches.
 import Base
 import LabKit
 import Records
@@ -8,16 +8,16 @@ import Records
 struct IngestCodec: Sendable {
     let recordBytes: Int
     let recordsPerBatch: Int
-    /// Of every record, milliseconds since 1970.
+    /// The timestamp of every record, in milliseconds since 1970.
     let timestamp: Int64
     private let filler: [UInt8]
     private let mark: UInt64
     /// Where the first record's value begins in an encoded batch.
     private let firstValue: Int
 
-    /// A record's value begins with the batch's number and a mark of run and partition, 8 bytes each.
+    /// A record's value begins with the batch's number and a tag for the run and partition, 8 bytes each.
     static let recordBytesMin = 16
-    /// A batch's fields in front of this are stamped by the broker or follow from its size.
+    /// Comparison starts at this byte. Earlier fields are set by the broker or follow from the batch's size.
     private static let comparedFrom = 16
 
     init(seed: UInt64, partition: UInt32, recordBytes: Int, recordsPerBatch: Int, timestamp: Int64) {
@@ -45,8 +45,7 @@ struct IngestCodec: Sendable {
         }
     }
 
-    /// The number that the first record of a batch tells; nil when this run did not write it to the partition. Looks at
-    /// no other record.
+    /// Reads the batch number from the first record only; nil if its tag is not that of this run and partition.
     func claimedNumber(in bytes: ArraySlice<UInt8>) -> UInt64? {
         let start = bytes.startIndex + firstValue
         guard start + IngestCodec.recordBytesMin <= bytes.endIndex else { return nil }
@@ -56,7 +55,7 @@ struct IngestCodec: Sendable {
         return UInt64(littleEndian: mark) == self.mark ? UInt64(littleEndian: number) : nil
     }
 
-    /// The number of the batch that `bytes` is, when it is exactly one that this run wrote to the partition.
+    /// Returns the batch number if `bytes` exactly matches that batch of this run and partition.
     func batch(in bytes: ArraySlice<UInt8>) -> UInt64? {
         guard let number = claimedNumber(in: bytes) else { return nil }
         let expected = encode(number)

@@ -1,5 +1,5 @@
-// What the ingest workload was promised, per partition: which batch was acknowledged at which offset, and which batches
-// have no known fate. 16 bytes a batch, bounded by the number of batches that a run sends.
+// Records for each partition which batch was acknowledged at which offset, and which batches have an unknown outcome.
+// Uses 16 bytes for each batch that a run sends.
 
 /// The acknowledged batches of one partition.
 struct IngestLedger: Sendable {
@@ -31,10 +31,10 @@ struct IngestLedger: Sendable {
 
     var count: Int { acknowledged.count + unknown.count + refused.count }
 
-    /// What reading a partition from its start found, compared with what was promised.
+    /// The result of comparing a whole partition with the ledger.
     struct Verdict: Hashable, Sendable {
         var checked: UInt64 = 0
-        /// Acknowledged batches that were not at their offset.
+        /// Acknowledged batches that were not found at any offset.
         var lost: [Entry] = []
         /// Batches at offsets where they don't belong, or that were refused and are there all the same.
         var misplaced: [Entry] = []

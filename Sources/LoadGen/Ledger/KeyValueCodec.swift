@@ -32,7 +32,7 @@ struct KeyValueCodec: Sendable {
         hexadecimal(key, into: buffer, at: 8)
     }
 
-    /// How the run's keys begin and its topics end: 8 hexadecimal digits.
+    /// The prefix of the run's keys and the suffix of its topics: 8 hexadecimal digits.
     var tagText: String { String(keyText(0).prefix(8)) }
 
     func keyText(_ key: UInt32) -> String {
@@ -60,7 +60,7 @@ struct KeyValueCodec: Sendable {
         }
     }
 
-    /// The version of `key` that `bytes` is, when it is exactly a value that this run writes to it.
+    /// Returns the version if `bytes` exactly matches a value that this run generates for `key`.
     func version(of key: UInt32, in bytes: UnsafeRawBufferPointer) -> UInt32? {
         guard bytes.count == valueBytes else { return nil }
         guard UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self)) == key else { return nil }

@@ -1,17 +1,17 @@
-// What the key-value workloads were promised: for each key the newest acknowledged version and every version whose fate
-// is not known. Held in memory, 8 bytes a key plus the rare unknowns; it must never forget an acknowledgement.
+// Records each key's newest acknowledged version and all versions with an unknown outcome. Uses 8 bytes of memory per
+// key, 4 more once it is written, plus the rare unknowns. It must never forget an acknowledgement.
 
-/// The acknowledged state of a range of keys. Whoever has several writes of a key under way at once says so with each
-/// acknowledgement, as the order in which they were applied is not known.
+/// The acknowledged state of a range of keys. Concurrent writes of a key may be applied in any order, so their caller
+/// must pass `oldest` with each acknowledgement.
 struct KeyValueLedger: Sendable {
-    /// Numbers of the keys that this ledger speaks of.
+    /// The key numbers that this ledger covers.
     let keys: Range<UInt32>
     /// Versions count from 1; 0 means never.
     private var issued: [UInt32]
     private var acknowledged: [UInt32]
     private var unknown: [UInt32: [UInt32]] = [:]
     private(set) var unknownCount = 0
-    /// Of keys with several writes at once: the newest of those that may be what the key holds.
+    /// For keys with concurrent writes: the newest acknowledged version that the key may hold.
     private var contended: [UInt32: UInt32] = [:]
     /// Keys in the order of their first acknowledgement.
     private(set) var written: [UInt32] = []
@@ -35,8 +35,8 @@ struct KeyValueLedger: Sendable {
         return issued[index]
     }
 
-    /// - Parameter oldest: the oldest version that was under way when this one began, if not this one: what ended
-    ///   before it was overwritten, and any from it on may have come last.
+    /// - Parameter oldest: the oldest version in flight when this write began, if there was one. Older versions are
+    ///   overwritten; `oldest` or any newer version may have been applied last.
     mutating func acknowledge(_ key: UInt32, version: UInt32, oldest: UInt32? = nil) {
         let index = Int(key - keys.lowerBound)
         precondition(version > 0 && version <= issued[index], "only an issued version can be acknowledged")
@@ -60,7 +60,7 @@ struct KeyValueLedger: Sendable {
         acknowledged[Int(key - keys.lowerBound)]
     }
 
-    /// What a read of a key may find.
+    /// The verdict on one read.
     enum Finding: Hashable {
         /// The newest acknowledged version, or nothing where nothing was promised.
         case expected
@@ -86,7 +86,7 @@ struct KeyValueLedger: Sendable {
     }
 
     /// Judges a read that went on while others wrote.
-    /// - Parameter promised: ``acknowledgedVersion(_:)`` when it began.
+    /// - Parameter promised: the key's acknowledged version when the read began.
     func judge(_ key: UInt32, present: Bool, version: UInt32?, since promised: UInt32) -> Finding {
         guard present else { return promised == 0 ? .expected : .lost }
         guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }

@@ -1,5 +1,5 @@
-// The figures of runs while they go on, for Prometheus: an endpoint that is scraped, a remote write, a Pushgateway.
-// Whoever does not listen or answer loses figures and nothing else: a run never waits for them.
+// Exports live metrics to Prometheus by a scrape endpoint, remote write or a Pushgateway. A run never waits for a
+// receiver; one that fails only misses samples.
 import Base
 import LabKit
 import Synchronization
@@ -16,7 +16,7 @@ final class LiveExport: Sendable {
     private let pushers: [MetricsPusher]
 
     /// Listens at once; sends once there is something to send.
-    /// - Throws: when nobody can listen at the address.
+    /// - Throws: `usage` if the address can't be bound.
     init(_ options: LiveOptions) throws(LoadGenError) {
         let source = source
         listener = try options.address().map { address throws(LoadGenError) in
@@ -32,7 +32,7 @@ final class LiveExport: Sendable {
         source.recorder.withLock { $0 = recorder }
     }
 
-    /// Sends what there is to say at the end, and stops. Takes as long as one request may, and no longer.
+    /// Sends the final requests and stops. Waits up to 5 s for each receiver.
     /// - Parameter results: of the last run, in Prometheus' text format.
     func finish(results: String) {
         for pusher in pushers { pusher.stop(results: results) }

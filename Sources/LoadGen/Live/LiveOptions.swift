@@ -1,4 +1,4 @@
-// Where the figures of a run go while it goes on. Nowhere unless somebody asks.
+// The options for exporting live metrics. Export is off by default.
 import ArgumentParser
 import Foundation
 

@@ -1,5 +1,4 @@
-// The endpoint that Prometheus scrapes while a run goes on. One answer for each connection, so that nothing is kept
-// open for anybody; a connection that says nothing is closed.
+// The endpoint that Prometheus scrapes during a run. It closes a connection after one response or when it is idle.
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -9,8 +8,8 @@ final class MetricsListener: Sendable {
 
     private static let patience = TimeAmount.seconds(5)
 
-    /// Listens at once. Blocks the main thread until that is sure.
-    /// - Parameter text: what stands at `/metrics`, in the format 0.0.4.
+    /// Starts listening. Blocks the main thread until the socket is bound.
+    /// - Parameter text: returns the body of `/metrics`, in Prometheus' text format 0.0.4.
     init(_ address: SocketAddress, text: @escaping @Sendable () -> String) throws(LoadGenError) {
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -1,5 +1,5 @@
-// Sends a run's figures to somebody who does not scrape. Nothing is kept for later: the counters are totals, so a
-// request that failed costs resolution only. The first failure is said, once; the run never waits.
+// Pushes a run's metrics to a receiver. Failed requests are not retried: counters are totals, so only resolution is
+// lost. Only the first failure is reported, and the run never waits.
 import AsyncHTTPClient
 import Base
 import Foundation
@@ -11,13 +11,13 @@ import StrataProtocol
 import SwiftProtobuf
 import Synchronization
 
-/// Who is sent to, and in which form.
+/// A destination for metrics, and its request format.
 protocol MetricsReceiver: Sendable {
-    /// For the user.
+    /// The name in warnings.
     var name: String { get }
     /// Nil when there is nothing to send.
     func request(_ metrics: LiveMetrics, at time: WallTime) throws -> HTTPClient.Request?
-    /// The last one.
+    /// The final request, sent when the export stops.
     /// - Parameter results: of the run, in the text format.
     func lastRequest(_ metrics: LiveMetrics, results: String, at time: WallTime) throws -> HTTPClient.Request?
 }
@@ -90,7 +90,7 @@ struct RemoteWrite: MetricsReceiver {
 
     var name: String { "the remote write at \(url)" }
 
-    /// A NaN with this payload ends a series: nothing of it is shown any more.
+    /// Prometheus' staleness marker: a NaN that ends a series.
     private static let staleMarker = Double(bitPattern: 0x7FF0_0000_0000_0002)
 
     func request(_ metrics: LiveMetrics, at time: WallTime) throws -> HTTPClient.Request? {
@@ -129,7 +129,7 @@ struct RemoteWrite: MetricsReceiver {
         }
     }
 
-    /// Sorted, as Prometheus wants them, with those that a scrape would add.
+    /// Returns the sample's labels plus those that a scrape would add, sorted as Prometheus requires.
     static func labels(of sample: LiveMetrics.Sample) -> [(key: String, value: String)] {
         var labels = sample.labels
         labels["__name__"] = sample.name
@@ -139,7 +139,7 @@ struct RemoteWrite: MetricsReceiver {
     }
 }
 
-/// A Pushgateway, which keeps what it was sent last: the results of the run, in the end.
+/// A Pushgateway. It keeps the last push, so the final push holds the run's results.
 struct PushGateway: MetricsReceiver {
     let url: String
 

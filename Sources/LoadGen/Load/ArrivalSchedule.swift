@@ -5,15 +5,15 @@ import Glibc
 
 /// How operations of a steady rate are spread over time.
 enum Arrivals: Hashable, Sendable {
-    /// At equal distances.
+    /// At equal intervals.
     case uniform
-    /// As independent users cause them: distances are exponential (Poisson), so that some come in bunches.
+    /// At exponential intervals (a Poisson process), as from independent users. This causes bursts.
     case poisson(seed: UInt64)
 }
 
 /// When the operations of an open loop are due, one after the other.
 struct ArrivalSchedule: Sendable {
-    /// Of the next operation, in nanoseconds of MonotonicClock.
+    /// When the next operation is due, in nanoseconds of MonotonicClock.
     var due: UInt64 { start + UInt64(offset) }
     private let start: UInt64
     private let spacing: Double

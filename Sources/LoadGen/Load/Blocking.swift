@@ -1,4 +1,4 @@
-// The bridge from the main thread, which owns the processes and must stay, to async code such as the gRPC client's.
+// Runs async code, such as the gRPC client, from the main thread. That thread owns the children and must not exit.
 import Dispatch
 import Synchronization
 

@@ -1,7 +1,7 @@
-// The closed loop over RESP: each client has one connection and one operation under way, and starts the next when the
-// answer is there. One thread serves many clients; it takes no lock and allocates nothing per operation. Its latencies
-// are service times: they say nothing about waiting under a given load. With a pace the same clients make an open loop:
-// operations are due whether earlier ones have ended or not, and the first free client takes the one that is due first.
+// The closed loop over RESP: each client has one connection and starts its next operation when the reply arrives. One
+// thread serves many clients and allocates nothing per operation. Latencies are service times; they exclude queueing
+// under a given load. With a pace, the same clients form an open loop: operations become due on a schedule, and the
+// first free client runs the oldest one.
 import Base
 import LabKit
 
@@ -20,7 +20,7 @@ protocol ClosedLoopWorkload: Sendable {
     mutating func begin(_ client: Int)
     /// Writes the client's current operation; called again when it is retried.
     func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int
-    /// The current request was answered. False when that is no answer to it.
+    /// Handles the reply to the current request. Returns false if the reply does not fit the request.
     mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool
     /// Whether the current operation goes on with another request, after a good answer to the one before.
     func continues(_ client: Int) -> Bool
@@ -36,7 +36,7 @@ extension ClosedLoopWorkload {
 /// When operations of an open loop are due.
 struct Pace: Sendable {
     var arrivals: Arrivals
-    /// Of one thread.
+    /// Operations per second of one thread.
     var perSecond: Double
 }
 
@@ -49,7 +49,7 @@ struct ClosedLoopPlan: Sendable {
     var windowSeconds: Double
     /// An operation that is not answered after this long is given up: its outcome is unknown.
     var giveUpSeconds = 10.0
-    /// Whether the user's wish to stop ends it.
+    /// Whether an interruption (Ctrl-C) ends the loop.
     var endsWhenInterrupted = true
     /// Nil when each client goes on as soon as it has its answer.
     var pace: Pace?
@@ -62,12 +62,12 @@ struct ClosedLoopOutcome<Workload: ClosedLoopWorkload>: Sendable {
     var counts = OperationCounts()
     /// Of the operations that completed inside the window.
     var service = LatencyHistogram()
-    /// The first refusal, for people.
+    /// The first error message.
     var firstError: String?
-    /// Those of an open loop by the moment at which they were due, warm-up included.
+    /// Open loop only: the successful operations with their due times, including the warm-up.
     var done: [Acknowledgement] = []
     var failed: [Acknowledgement] = []
-    /// How late an idle client began what was due.
+    /// The delay from an operation's due time until an idle client started it.
     var lateness = LatencyHistogram()
     /// The measured part, in nanoseconds of MonotonicClock.
     var window: Range<UInt64> = 0..<0
@@ -79,7 +79,7 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         var endpoint: Int
         /// When the current operation was first sent or tried; 0 when there is none.
         var begun: UInt64 = 0
-        /// Of an open loop: when the operation is due that the client has or waits for; 0 when there is none.
+        /// Open loop only: the due time of the client's current or next operation; 0 if there is none.
         var due: UInt64 = 0
         /// The current operation reached the wire on this connection.
         var isSent = false
@@ -98,9 +98,9 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
     private let poller: Poller
     private var windowStart: UInt64 = 0
     private var windowEnd: UInt64 = 0
-    /// Of an open loop.
+    /// Nil in a closed loop.
     private var schedule: ArrivalSchedule?
-    /// Operations under way, and those of an open loop that a client waits for.
+    /// Operations in flight, plus those that a client has reserved until they are due.
     private var outstanding = 0
     private var unshown = OperationCounts()
 
@@ -281,7 +281,7 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         }
     }
 
-    /// Whether the client begins an operation now. One of an open loop waits for the next that is due.
+    /// Whether the client begins an operation now. In an open loop, it reserves the next one and waits until it is due.
     private mutating func mayBegin(_ slot: Int, _ now: UInt64) -> Bool {
         guard schedule != nil else {
             if now < windowEnd { outstanding += 1 }
@@ -304,7 +304,7 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
 
     private var hasArrivals: Bool { schedule.map { $0.due < windowEnd } ?? false }
 
-    /// The next operation that is due; those that nobody was free for in time have failed.
+    /// Returns the next due time. Operations that waited longer than `giveUpSeconds` for a client count as failed.
     private mutating func nextArrival(_ now: UInt64) -> UInt64? {
         let limit = UInt64(plan.giveUpSeconds * 1e9)
         while hasArrivals, let due = schedule?.due {
@@ -322,7 +322,7 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         note("no client was free for what was due")
     }
 
-    /// The connection broke: what was under way is retried elsewhere if it can't have been applied, else unknown.
+    /// Handles a broken connection. An unsent operation moves to the next endpoint; a sent one counts as unknown.
     private mutating func fail(_ slot: Int, _ now: UInt64) {
         close(slot)
         if clients[slot].begun > 0, clients[slot].isSent {
@@ -370,7 +370,7 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         note("no answer within \(NumberText.fixed(seconds, 0)) s")
     }
 
-    /// Reconnects and resends what waited long enough.
+    /// Reconnects or restarts the clients whose pause is over.
     /// - Returns: when to look again.
     private mutating func resume(_ now: UInt64) -> UInt64 {
         var wake = UInt64.max

@@ -1,4 +1,4 @@
-// Whether the user asked to stop. Set by the signal thread, looked at by every loop that runs longer than a blink.
+// Whether the user asked to stop. The signal thread sets the flag, and every long-running loop checks it.
 import Synchronization
 
 enum Interruption {

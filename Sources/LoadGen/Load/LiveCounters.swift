@@ -1,6 +1,5 @@
-// What a running scenario shows to the progress display and to the recorder of the run's course: a few numbers, stored
-// by the load threads and read by anybody. Rates and latencies of results never come from here; costs are divided by
-// the count of successes, which includes the warm-up.
+// Counters that load threads update for the progress display and the series recorder. The rates and latencies of
+// results never come from here. Costs per operation do use the success count, which includes the warm-up.
 import Base
 import LabKit
 import Synchronization
@@ -16,7 +15,7 @@ final class LiveCounters: Sendable {
     private let p50 = Atomic<UInt64>(0)
     private let p99 = Atomic<UInt64>(0)
     private let maximum = Atomic<UInt64>(0)
-    /// Of the second under way, of all threads.
+    /// The latencies of all threads in the current second.
     private let interval = Mutex(LatencyHistogram(.coarse))
 
     struct Snapshot: Hashable {
@@ -46,7 +45,7 @@ final class LiveCounters: Sendable {
         return taken
     }
 
-    /// Called by the threads that send, which stand still meanwhile: no more often than somebody looks.
+    /// Updates the displayed percentiles. This blocks a load thread, so it happens at most every 250 ms.
     func show(_ latencies: LatencyHistogram) {
         let now = MonotonicClock.now()
         guard now >= nextShown.load(ordering: .relaxed) else { return }

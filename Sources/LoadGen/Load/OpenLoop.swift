@@ -8,7 +8,7 @@ import Synchronization
 
 struct OpenLoopPlan: Sendable {
     var endpoints: [SocketAddress]
-    /// One operation under way on each.
+    /// Each connection carries one operation at a time.
     var connectionsPerEndpoint = OpenLoopPlan.connectionsPerEndpointDefault
     var writesPerSecond: Double
     var arrivals = Arrivals.uniform
@@ -297,7 +297,7 @@ struct OpenLoop: ~Copyable {
     }
 
     private mutating func answer(_ slot: Int, _ reply: RESPReply, _ now: UInt64) {
-        // A connection that said UNKNOWN is about to be closed by the server; the answer came without a question then.
+        // The server closes a connection after UNKNOWN. Ignore a reply that has no pending request.
         guard var operation = links[slot].operation else { return }
         links[slot].operation = nil
         underWay -= 1

@@ -1,4 +1,4 @@
-// An open loop on a thread of its own, for as long as somebody disturbs the cluster meanwhile.
+// Runs an open loop on its own thread while the caller disturbs the cluster.
 import Base
 import LabKit
 import Synchronization
@@ -28,7 +28,7 @@ struct OpenLoopThread: ~Copyable {
         }
     }
 
-    /// Lets it plan no more writes and waits until those under way have ended.
+    /// Stops scheduling writes and waits for the pending ones.
     consuming func finish() throws(LoadGenError) -> OpenLoopOutcome {
         control.stop()
         let outcome = outcome

@@ -1,5 +1,5 @@
-// The result of a run while it goes on: written again after each measurement, so that a run that is killed leaves what
-// it had measured. It says that it is not complete; the run's own end replaces it.
+// Saves a run's result after each measurement, so that a killed run leaves its results so far. The file is marked as
+// aborted until the final result replaces it.
 import Foundation
 import LabKit
 
@@ -14,14 +14,14 @@ struct PartialRun {
         self.results = results
     }
 
-    /// Replaces what is there. A failure is no reason to end the run: its end says what can't be written.
+    /// Replaces the saved result. Ignores errors; the final write reports them.
     mutating func save(_ report: RunReport, seconds: Double) {
         var report = report
         report.state = .aborted
         report.failure = Self.explanation
         report.seconds = seconds
         let new = RunFiles.folder(of: report, results: results)
-        // A run gets its full name when its servers have said what they are.
+        // The run's name changes once the servers have reported their configuration.
         if let folder, folder != new { try? FileManager.default.removeItem(atPath: folder) }
         folder = new
         guard (try? FileManager.default.createDirectory(atPath: new, withIntermediateDirectories: true)) != nil,

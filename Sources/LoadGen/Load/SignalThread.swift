@@ -1,5 +1,5 @@
-// Ctrl-C and its kin: the first one ends the run in order (partial results are kept, children go), the second one at
-// once. Signals are taken by one thread with sigwait, so nothing ever runs inside a signal handler.
+// Handles SIGINT, SIGTERM and SIGHUP. The first signal ends the run cleanly (partial results are kept, children are
+// stopped); the second exits at once. One thread calls sigwait, so no code runs in a signal handler.
 import Base
 import Glibc
 

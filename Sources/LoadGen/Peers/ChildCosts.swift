@@ -1,14 +1,13 @@
-// What a measurement that runs as a program of its own costs the machine: what the kernel counted for it, read while it
-// runs and once more after its end, before it is reaped.
+// The resource usage of a child process, sampled from /proc while it runs and once more before it is reaped.
 import Base
 import Foundation
 import Glibc
 
 struct ChildCosts: Hashable {
-    /// The most at once that is not pages of files, in bytes.
+    /// Peak anonymous memory (RssAnon), in bytes.
     private(set) var memoryBytes: UInt64 = 0
     private(set) var processorSeconds = 0.0
-    /// Sent to storage, without files that were removed before.
+    /// Bytes sent to storage, excluding files that were deleted before write-back.
     private(set) var writtenBytes: UInt64 = 0
 
     mutating func sample(_ pid: pid_t) {

@@ -78,7 +78,7 @@ struct DiskPair: Sendable {
         ] + fio
     }
 
-    /// Reads and writes a second; notes may stand around the JSON.
+    /// Parses the sum of read and write IOPS from fio's JSON, ignoring text around it.
     static func rate(fio output: String) -> Double? {
         struct Report: Decodable {
             struct Side: Decodable { var iops: Double }

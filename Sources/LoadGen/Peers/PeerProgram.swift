@@ -19,7 +19,7 @@ enum PeerProgram: String, CaseIterable, Sendable {
         }
     }
 
-    /// Where it is, or nil. Servers stand where the PATH of a plain user does not lead.
+    /// The program's path, or nil. Also searches the sbin folders, which a normal user's PATH omits.
     var path: String? {
         let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
         return (folders + ["/usr/sbin", "/usr/local/sbin"]).lazy.map { "\($0)/\(rawValue)" }
@@ -37,7 +37,7 @@ enum PeerProgram: String, CaseIterable, Sendable {
                 + "came with them, or leave them out with --rows")
     }
 
-    /// What the program says of its version, in one line.
+    /// The first line of the program's `--version` output.
     static func version(_ path: String) -> String {
         let text = CommandCapture.run([path, "--version"])?.text ?? ""
         return text.split(separator: "\n").first.map(String.init) ?? "\(path), which does not say its version"

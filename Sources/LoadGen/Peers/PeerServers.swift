@@ -13,7 +13,7 @@ final class PeerServers {
 
     static let startSeconds = 20.0
 
-    /// Each process gets two ports: for clients and for its own kind.
+    /// Each process gets two ports: one for clients and one for its peers.
     private init(folder: String, nodes: Int, seed: UInt64) throws(LoadGenError) {
         self.folder = folder
         var addresses: [SocketAddress] = []

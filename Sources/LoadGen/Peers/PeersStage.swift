@@ -1,5 +1,5 @@
-// From a checked command line to an exit status: finds the programs, measures every pair in blocks, prints and stores
-// the result, and says what is unequal between the sides.
+// Runs `LoadGen peers`: finds the programs, measures every pair in blocks, and prints and stores the result with notes
+// on how the sides differ.
 import Foundation
 import Glibc
 import LabKit

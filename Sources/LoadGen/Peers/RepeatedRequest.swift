@@ -1,4 +1,4 @@
-// Clients that send the same bytes again and again: records to a log, or one question until the answer is good.
+// Clients that repeat one request: to append records to a log, or to poll until a reply is accepted.
 import Base
 import LabKit
 
@@ -29,7 +29,7 @@ struct PeerRequest: Sendable {
     }
 }
 
-/// Sends each client's request until the time is up, or until one answer was given to a question.
+/// Repeats each client's request until the time is up or `isAnswer` accepts a reply.
 struct RepeatedRequest: ClosedLoopWorkload {
     private let requests: [PeerRequest]
     private let firstClient: Int
@@ -37,11 +37,11 @@ struct RepeatedRequest: ClosedLoopWorkload {
     private let isAnswer: (@Sendable (String) -> Bool)?
     private var isGreeted: [Bool]
     private var greets: [Bool]
-    /// To a question.
+    /// The reply that `isAnswer` accepted.
     private(set) var answer: String?
     private var attempts = 0
 
-    /// Between two times that the same question is asked.
+    /// The polling interval.
     private static let pauseSeconds = 0.05
 
     /// - Parameter requests: one for each client from `firstClient` on.
@@ -81,7 +81,7 @@ struct RepeatedRequest: ClosedLoopWorkload {
         return true
     }
 
-    /// Also when the connection broke: the next one is greeted again.
+    /// The connection may have broken, so the next request repeats the greeting.
     mutating func abandon(_ client: Int, mayBeApplied: Bool) {
         if mayBeApplied { isGreeted[client - firstClient] = false }
     }

@@ -1,5 +1,5 @@
-// Strata's servers beside Redis, etcd and NATS: which pairs there are, and in which class each is. Every measurement
-// starts its processes anew, on an empty folder.
+// The pairs that compare Strata's servers with Redis, etcd and NATS, and the durability of each. Every measurement
+// starts new processes in an empty folder.
 import Foundation
 import LabKit
 
@@ -57,7 +57,7 @@ struct ServerPair: Sendable {
 
     /// - Parameters:
     ///   - isDurable: whether the peer syncs before it answers.
-    ///   - server: Strata's.
+    ///   - server: the path of Strata's server.
     func work(_ load: PeerLoad, isDurable: Bool, program: String, server: String) -> ComparedWork {
         let place = nodes == 1 ? "one node" : "three nodes"
         let safety = isDurable ? "fsync" : "page cache against fsync"

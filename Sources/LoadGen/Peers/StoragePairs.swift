@@ -54,7 +54,7 @@ struct StorageGroup: Sendable {
 
     private var isTimed: Bool { times > 1 }
 
-    /// Nil where it is not known or nothing is written out.
+    /// The bytes of keys and values that are put; nil if unknown or if nothing goes to disk.
     private func putBytes(_ size: Size) -> Int? {
         guard hasLog || verbs.contains("flush"), !verbs.contains("readwhilewriting") else { return nil }
         let writes = verbs.count { ["fillseq", "fillrandom", "overwrite", "fillsync"].contains($0) }
@@ -85,7 +85,7 @@ struct StorageGroup: Sendable {
         }
     }
 
-    /// The two programs take the same options; only few are one's own.
+    /// The command line of db_bench or LoadGen. They share most options.
     func arguments(_ size: Size, isStrata: Bool, folder: String, seed: UInt64) -> [String] {
         var common = [
             "--num=\(size.keys)", "--key_size=\(Self.keyBytes)", "--value_size=\(Self.valueBytes)", "--bloom_bits=10",

@@ -18,7 +18,7 @@ struct ProcessUsage: Hashable {
         return parse(String(decoding: line.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self), at: time)
     }
 
-    /// Fields of proc(5) `stat`, counted behind the command's closing parenthesis, which may hold anything.
+    /// Parses proc(5) `stat`. Fields are counted from the last `)`, because the command name may hold any character.
     static func parse(_ stat: String, at time: UInt64) -> ProcessUsage? {
         guard let end = stat.lastIndex(of: ")") else { return nil }
         let fields = stat[stat.index(after: end)...].split(separator: " ")

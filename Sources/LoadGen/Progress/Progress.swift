@@ -32,7 +32,7 @@ final class Progress: Sendable {
     private let started = MonotonicClock.now()
     private let style: ProgressStyle
     private let state = Mutex(State())
-    /// Writes down what is shown, for the run's report.
+    /// Records the displayed figures for the run's report.
     let recorder = SeriesRecorder()
 
     private static let terminalInterval = 0.25
@@ -56,7 +56,7 @@ final class Progress: Sendable {
         }
     }
 
-    /// - Parameter loop: needed where latencies count from the due moment, as a run may end before it has a result.
+    /// - Parameter loop: pass it if latencies count from the due time. An aborted run has no result that says so.
     func begin(
         _ name: String, _ note: String, seconds: Double, live: LiveCounters?, loop: ScenarioResult.Loop? = nil
     ) {
@@ -76,7 +76,7 @@ final class Progress: Sendable {
         }
     }
 
-    /// Says something that stays.
+    /// Prints a line that redrawing does not erase.
     func say(_ line: String) {
         state.withLock { state in
             clear(&state)
@@ -85,7 +85,7 @@ final class Progress: Sendable {
         }
     }
 
-    /// Whose processor time and memory are shown.
+    /// Sets the processes whose processor time and memory are shown.
     func watch(_ nodes: [(name: String, pid: pid_t)]) {
         state.withLock { $0.nodes = nodes }
         recorder.watch(nodes)

@@ -1,5 +1,5 @@
-// Writes down how a run goes, second by second, from the live counters of the scenario under way and from /proc.
-// Results never come from here: this is for the figures of a report.
+// Records a run's time series, second by second, from the current scenario's live counters and from /proc. The series
+// feeds a report's charts, not its rates and latencies.
 import Base
 import Glibc
 import LabKit
@@ -20,7 +20,7 @@ final class SeriesRecorder: Sendable {
         var subject: Subject?
         var nodes: [(name: String, pid: pid_t)] = []
         var usage: [pid_t: ProcessUsage] = [:]
-        /// The same as totals, for whoever looks on.
+        /// The same data as running totals, for live export.
         var metrics = LiveMetrics()
         var isStopped = false
     }
@@ -43,7 +43,7 @@ final class SeriesRecorder: Sendable {
         }
     }
 
-    /// The scenario before it, if any, is over.
+    /// Starts recording a scenario and ends the previous one.
     func begin(_ scenario: String, _ live: LiveCounters?, loop: ScenarioResult.Loop? = nil) {
         state.withLock { state in
             let now = MonotonicClock.now()
@@ -55,20 +55,20 @@ final class SeriesRecorder: Sendable {
         }
     }
 
-    /// What is measured, as soon as that is known.
+    /// Sets the labels of the live metrics.
     func identify(_ identity: RunIdentity) {
         state.withLock { $0.metrics.identity = identity }
     }
 
-    /// As it stands now; at most a second old.
+    /// The current totals, at most a second old.
     var metrics: LiveMetrics { state.withLock { $0.metrics } }
 
-    /// Whose processor time and memory are recorded, besides the client's.
+    /// Sets the processes whose processor time and memory are recorded, besides LoadGen itself.
     func watch(_ nodes: [(name: String, pid: pid_t)]) {
         state.withLock { $0.nodes = nodes }
     }
 
-    /// Something was done to the cluster; both times of MonotonicClock.
+    /// Records a fault. Both times are nanoseconds of MonotonicClock.
     func note(fault: String, from: UInt64, until: UInt64) {
         let band = FaultBand(fault: fault, fromSeconds: seconds(from), untilSeconds: seconds(until))
         state.withLock { $0.series.faults.append(band) }
@@ -111,13 +111,13 @@ final class SeriesRecorder: Sendable {
         state.subject = subject
     }
 
-    /// At the end of a second; not when the scenario under way has only begun.
+    /// Samples counters and processes at the end of a second, unless the current scenario has only just begun.
     private func look(_ state: inout State, _ now: UInt64) {
         let isEarly = state.subject.map { now < $0.since + Self.intervalNanoseconds * 9 / 10 } ?? false
         guard !state.isStopped, !isEarly else { return }
         cut(&state, now)
         for (name, pid) in state.nodes + [("client", getpid())] {
-            // One that was killed has no memory until its parent has looked.
+            // Skip zombies: a killed process reports no memory until it is reaped.
             guard let current = ProcessUsage.of(pid, at: now), current.residentBytes > 0 else { continue }
             if let before = state.usage[pid] {
                 let point = ProcessSeries.Point(

@@ -1,10 +1,9 @@
-// Replies of the peers that speak something else than Redis, cut out of received bytes like those of RESP: HTTP/1.1 as
-// etcd's gateway and Strata write it, and the text protocol of NATS. The first byte tells the protocols apart, so a
-// connection needs no setting for it. Nothing here is meant for servers in general.
+// Reply parsers for protocols other than RESP: HTTP/1.1 as etcd's gateway and Strata write it, and the text protocol of
+// NATS. The first byte identifies the protocol, so a connection needs no setting. These are not general parsers.
 import Glibc
 
 extension UnsafeRawBufferPointer {
-    /// The place behind the first `text` from `start` on. A search that a load can afford for each reply.
+    /// Returns the index after the first match of `text` at or after `start`. Cheap enough to run on every reply.
     func end(of text: StaticString, from start: Int = 0) -> Int? {
         let length = text.utf8CodeUnitCount
         var place = start
@@ -18,7 +17,7 @@ extension UnsafeRawBufferPointer {
         return nil
     }
 
-    /// The number that the digits from `start` on make; nil without one, and above a thousand million.
+    /// Parses the decimal number at `start`; nil if there is no digit or the number exceeds 10^9.
     func number(at start: Int) -> Int? {
         var value = 0
         var place = start
@@ -50,8 +49,8 @@ enum HTTPReplyParser {
     }
 }
 
-/// A `MSG` is a bulk string with its payload, or an error where JetStream's answer is one; what the server says of
-/// itself in front of it (`INFO`, `PING`, `PONG`) belongs to the reply and is skipped.
+/// Parses a `MSG` as a bulk string, or as an error if JetStream reports one. Control lines before it (`INFO`, `PING`,
+/// `PONG`) are consumed with the reply.
 enum NATSReplyParser {
     static func parse(_ bytes: UnsafeRawBufferPointer) -> RESPParse {
         var start = 0
@@ -68,7 +67,7 @@ enum NATSReplyParser {
         return bytes.count - start > RESPParser.lineBytesMax ? .malformed("a line longer than 64 KiB") : .incomplete
     }
 
-    /// `MSG subject sid [reply-to] size`, then so many bytes and a line end.
+    /// Parses `MSG subject sid [reply-to] size`, followed by `size` bytes and a line end.
     private static func message(_ bytes: UnsafeRawBufferPointer, line: UnsafeRawBufferPointer, from: Int) -> RESPParse {
         guard let space = line.lastIndex(of: UInt8(ascii: " ")), let size = line.number(at: space + 1),
             size <= RESPParser.bulkBytesMax

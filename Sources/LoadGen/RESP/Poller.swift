@@ -1,5 +1,5 @@
-// Waits for many sockets at once with pselect(2): it is what Swift imports of the calls whose timeout is finer than a
-// millisecond (ppoll and epoll are not imported), and a scan over some hundred sockets costs less than a wake-up.
+// Waits for many sockets with pselect(2), whose timeout is finer than a millisecond. Swift does not import ppoll or
+// epoll, and scanning a few hundred sockets costs less than a wake-up.
 import Base
 import Glibc
 import LabKit
@@ -37,7 +37,7 @@ struct Poller: ~Copyable {
     private let slots: UnsafeMutableBufferPointer<Slot>
     private let readable: Bits
     private let writable: Bits
-    /// Sockets whose descriptor is higher are refused by `watch`.
+    /// `watch` traps on a higher descriptor.
     static let descriptorMax: Int32 = 65_535
 
     init(slots count: Int) {

@@ -1,6 +1,6 @@
-// One non-blocking connection: bytes out, replies in, of the Redis protocol or of what the peers speak. Knows nothing
-// of operations, keys or clocks; it must not block and must not allocate once its buffers have their size.
-// Only the TLS library allocates for each request.
+// One non-blocking connection that sends bytes and parses RESP, HTTP or NATS replies. It knows nothing of operations,
+// keys or clocks. It must not block, and must not allocate once its buffers have grown. Only the TLS library allocates
+// for each request.
 import Glibc
 import NIOSSL
 import StrataClient

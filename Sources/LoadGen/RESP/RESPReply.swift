@@ -1,5 +1,5 @@
-// One reply of the Redis protocol (RESP2), cut out of received bytes without copying them. Knows the four replies that
-// a key-value workload meets and the words by which Strata tells "not applied" from "unknown".
+// Parses a reply of the Redis protocol (RESP2) without copying. Supports the four reply types of a key-value workload,
+// and Strata's error prefixes for "not applied" and "outcome unknown".
 
 /// A reply inside a receive buffer; `payload` is valid until the buffer is read into again.
 struct RESPReply {

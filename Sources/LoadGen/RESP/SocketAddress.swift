@@ -87,7 +87,7 @@ struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         return socket
     }
 
-    /// Makes an accepted socket like those of `beginConnect`.
+    /// Makes an accepted socket non-blocking and close-on-exec, with Nagle's delay off.
     static func prepare(_ socket: Int32) {
         _ = fcntl(socket, F_SETFL, fcntl(socket, F_GETFL) | O_NONBLOCK)
         _ = fcntl(socket, F_SETFD, FD_CLOEXEC)

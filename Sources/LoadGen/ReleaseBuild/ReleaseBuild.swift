@@ -13,7 +13,7 @@ enum ReleaseBuild {
         case rebuild(checkout: String, scratch: String)
     }
 
-    /// What to do, from the facts; pure.
+    /// Decides whether to rebuild. Has no side effects.
     static func decide(isDebug: Bool, isDebugAllowed: Bool, executable: String, checkout: String?) -> Decision {
         if !isDebug || isDebugAllowed { return .goOn }
         guard let checkout else { return .warn }

@@ -1,6 +1,5 @@
-// Failover: open-loop writes over connections to every node while the leader is killed, paused, cut off, again and
-// again. What counts is the time during which nobody got an answer; and, later, that everything that was answered is
-// still there.
+// Failover: open-loop writes to all nodes while the leader is repeatedly killed, paused or cut off. Measures the time
+// without any acknowledgement, and records the acknowledged writes for later verification.
 import Base
 import LabKit
 
@@ -14,7 +13,7 @@ struct FailoverPlan: Sendable {
     var recoverySeconds = 20.0
     var seed: UInt64
 
-    /// Set aside for the writes.
+    /// The keys reserved for the writes.
     var keys: Range<UInt32> {
         let count = UInt32(writesPerSecond * (Double(trials) + 1) * FailoverScenario.trialSecondsMax)
         return FailoverScenario.firstKey..<FailoverScenario.firstKey + count
@@ -45,7 +44,7 @@ struct FailoverScenario {
     static let trialSecondsMax = 60.0
     private static let restoredShare = 0.95
     private static let restoredSeconds = 0.25
-    /// How long a leader whose fault clients do not feel may stay in office.
+    /// Time limit for replacing a leader that keeps running during its fault.
     private static let replacedSecondsMax = 10.0
 
     init(_ plan: FailoverPlan, cluster: any DisturbableCluster, codec: KeyValueCodec, live: LiveCounters) {
@@ -136,7 +135,7 @@ struct FailoverScenario {
                 + cluster.logTails())
     }
 
-    /// Until another node leads.
+    /// Waits until another node leads.
     /// - Returns: seconds since the fault; nil when nobody took over in time.
     private func waitForSuccessor(of index: Int, since: UInt64) throws(LoadGenError) -> Double? {
         let deadline = since + UInt64(FailoverScenario.replacedSecondsMax * 1e9)
@@ -150,7 +149,7 @@ struct FailoverScenario {
         return nil
     }
 
-    /// Until writes due after `since` have been acknowledged at 95 % of the offered rate for `seconds` on end.
+    /// Waits until writes due after `since` are acknowledged at 95 % of the offered rate over a span of `seconds`.
     private func waitForService(since: UInt64, seconds: Double) throws(LoadGenError) {
         let deadline = since + UInt64((plan.recoverySeconds + seconds) * 1e9)
         let span = UInt64(seconds * 1e9)

@@ -1,6 +1,5 @@
-// One member of a consumer group as a program of its own, for tests that kill it, stop it and wake it up again. It
-// writes to standard output what it takes for its own, reads and commits; `GroupChecker` judges the logs of all
-// members.
+// One member of a consumer group in its own process, for tests that kill, pause and resume it. It logs its assigned
+// partitions, reads and commits to standard output. `GroupChecker` checks the logs of all members.
 import ArgumentParser
 import Base
 import LabKit
@@ -27,7 +26,7 @@ struct GroupMemberCommand: ParsableCommand, DirectCommand {
     @Option(help: "Milliseconds for which it processes a record.")
     var workMs = 3
 
-    /// Between two lines about what it owns.
+    /// How often the member logs its assignment.
     private static let claimInterval = Duration.milliseconds(5)
 
     /// Consumes until it is asked to stop.
@@ -55,7 +54,7 @@ struct GroupMemberCommand: ParsableCommand, DirectCommand {
 
     private func claim(_ consumer: Consumer) async {
         while !Task.isCancelled {
-            // The time first: whatever is owned after it was owned at it, or nobody's.
+            // Read the clock first: at that time, each listed partition belonged to this member or to nobody.
             let time = MonotonicClock.now()
             write(GroupEvent(time: time, kind: .owns(consumer.assignment.map(\.partition))))
             try? await Task.sleep(for: Self.claimInterval)

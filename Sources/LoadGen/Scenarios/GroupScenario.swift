@@ -11,18 +11,18 @@ struct GroupPlan: Sendable {
     var endpoints: [String]
     /// The topic's name, and the group's.
     var name: String
-    /// As many as partitions.
+    /// The number of members, and also of partitions.
     var members: UInt32 = 100
     var warmupSeconds: Double
     var windowSeconds: Double
-    /// Of each partition: more than a member can commit in time.
+    /// Records per partition: more than a member can commit during the run.
     var records = 4_000
 }
 
-/// What the members know of each other.
+/// State shared by all members.
 private final class GroupBoard: Sendable {
     private struct State {
-        /// By member.
+        /// The number of partitions assigned to each member.
         var assigned: [Int: Int] = [:]
         var settled: UInt64?
         var service = LatencyHistogram()
@@ -39,7 +39,7 @@ private final class GroupBoard: Sendable {
         self.live = live
     }
 
-    /// When everybody had one partition; nil before.
+    /// The time at which every member first had exactly one partition; nil until then.
     var settled: UInt64? { state.withLock { $0.settled } }
 
     func note(_ member: Int, partitions: Int) {
@@ -74,7 +74,7 @@ enum GroupScenario {
     /// The longest that the members may take to divide the partitions.
     static let settleSecondsMax = 60.0
 
-    /// - Returns: the division and the commits, and the first error of a commit.
+    /// - Returns: the rows for the rebalance and the commits, and the first commit error.
     static func run(
         _ plan: GroupPlan, live: LiveCounters
     ) async throws -> (results: [ScenarioResult], firstError: String?) {
@@ -179,7 +179,7 @@ enum GroupScenario {
 }
 
 extension GroupPlan {
-    /// When commits count, for members that have divided the partitions at `start`.
+    /// The measured window, given that the rebalance ended at `start`.
     fileprivate func window(from start: UInt64) -> Range<UInt64> {
         let begin = start + UInt64(warmupSeconds * 1e9)
         return begin..<begin + UInt64(windowSeconds * 1e9)

@@ -1,7 +1,7 @@
-// A history of a few contended keys, recorded while leaders are killed, so that what clients saw can be judged: reads,
-// writes and removals of registers, and increments, reads and removals of a counter, by several clients on the same
-// keys, each with its start, its end and its answer. Bounded in rate and, by moving on to fresh keys, in what the judge
-// has to search. It must never leave out an operation whose outcome nobody knows.
+// Records a history of a few contended keys during faults, for the linearizability check. Several clients read, write
+// and delete the same registers, and increment, read and delete a counter. Each operation has a start, an end and a
+// result. The rate is limited, and keys rotate to bound the checker's search. A write with an unknown outcome must
+// never be left out.
 import Base
 import LabKit
 import StrataClient
@@ -24,10 +24,10 @@ final class HistoryRecorder: Sendable {
     private static let keys = registers + counters
     /// Operations on one key before the next one takes its place.
     private static let operationsPerKey = 400
-    /// Rest of a client between two operations.
+    /// A client's pause between two operations.
     private static let pause = Duration.milliseconds(4)
 
-    /// - Parameter prefix: of the keys, told apart from what other scenarios write.
+    /// - Parameter prefix: separates these keys from those of other scenarios.
     init(prefix: String) {
         self.prefix = prefix
     }
@@ -47,7 +47,7 @@ final class HistoryRecorder: Sendable {
         isStopped.store(true, ordering: .relaxed)
     }
 
-    /// What was recorded; after ``run(endpoints:seed:)`` has returned.
+    /// The recorded operations. Read it after `run(endpoints:seed:)` has returned.
     var history: [KeyOperation] { state.withLock { $0.operations } }
 
     private func work(_ client: StrataClient, _ random: SeededRandom) async {
@@ -79,7 +79,7 @@ final class HistoryRecorder: Sendable {
         let start = MonotonicClock.now()
         do throws(ClientError) {
             let value = try await client.get(Array(key.utf8))
-            // A value that is no number of ours can't be explained by any write.
+            // Map a non-numeric value to one that no write can explain.
             let seen = value.map { UInt64(String(decoding: $0, as: UTF8.self)) ?? .max } ?? 0
             record(key, .read(seen), start, end: MonotonicClock.now())
         } catch {
@@ -91,7 +91,7 @@ final class HistoryRecorder: Sendable {
         let start = MonotonicClock.now()
         do throws(ClientError) {
             let value = try await client.get(Array(key.utf8))
-            // A text that is no number was never written; no sum of ours is this one.
+            // Map a non-numeric value to one that no sum of increments can explain.
             let seen = value.map { Int64(String(decoding: $0, as: UTF8.self)) ?? .min }
             record(key, .readNumber(seen), start, end: MonotonicClock.now())
         } catch {
@@ -109,7 +109,7 @@ final class HistoryRecorder: Sendable {
         }
     }
 
-    /// The answer does not say whether there was a value, so it is a write of nothing.
+    /// Records a deletion as a write of 0 (absent), because the reply does not say whether the key existed.
     private func remove(_ client: StrataClient, _ key: String) async {
         let start = MonotonicClock.now()
         do throws(ClientError) {
@@ -134,7 +134,7 @@ final class HistoryRecorder: Sendable {
         }
     }
 
-    /// Of a refusal it is certain that nothing was changed, and nobody may read it.
+    /// A refused write was certainly not applied, so no read may see it.
     private static func outcome(of error: ClientError) -> KeyOperation.Outcome {
         error.code == .unavailable || error.code == .invalid ? .notApplied : .unknown
     }

@@ -9,29 +9,29 @@ struct IngestPlan: Sendable {
     var endpoints: [String]
     var topic: String
     var partitions: UInt32 = 6
-    /// Of each partition; nil for the cluster's default.
+    /// Replicas per partition; nil for the cluster's default.
     var replicas: UInt32?
-    /// Of the topic, by name.
+    /// Topic settings, by name.
     var settings: [String: String] = [:]
     /// Names the row.
     var scenario = "ingest"
     var recordBytes = 100
     var recordsPerBatch = 1000
-    /// Who has stored a batch when it counts.
+    /// The acknowledgement level of each batch.
     var acks = Acks.quorum
-    /// Waiting and under way, for each partition.
+    /// The limit of queued and sent batches per partition.
     var batchesInFlight = 6
     var warmupSeconds: Double
     var windowSeconds: Double
     var seed: UInt64
-    /// Of all records, milliseconds since 1970.
+    /// The timestamp of all records, in milliseconds since 1970.
     var timestamp: Int64
-    /// Between two batches of a partition; for loads that are not meant to saturate.
+    /// The pause between two batches of a partition, for loads that should not saturate.
     var pause = Duration.zero
-    /// Looked at before each batch, to end before the window does.
+    /// Checked before each batch; true ends the load early.
     var isStopped: @Sendable () -> Bool = { false }
 
-    /// What is written, in the words of a result.
+    /// Describes the load for a result's title.
     var title: String { "\(recordBytes) B records, batches of \(recordsPerBatch), acks=\(acks.rawValue)" }
 
     func producer(
@@ -131,7 +131,7 @@ enum IngestScenario {
         try await waitForLeaders(topic, partitions: partitions, client)
     }
 
-    /// Until every partition has a leader.
+    /// Waits until every partition has a leader.
     static func waitForLeaders(_ topic: String, partitions: UInt32, _ client: StrataClient) async throws {
         let deadline = MonotonicClock.now() + UInt64(leadersSeconds * 1e9)
         while MonotonicClock.now() < deadline {

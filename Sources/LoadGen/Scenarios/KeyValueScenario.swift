@@ -5,7 +5,7 @@ import LabKit
 
 struct KeyValuePlan: Sendable {
     var endpoints: [SocketAddress]
-    /// Where these lead: `leader`, `followers` or `all nodes`; for the title.
+    /// Describes the endpoints in the title: `the leader`, `the followers` or `all nodes`.
     var target: String
     var clients: Int
     var threads: Int
@@ -82,7 +82,7 @@ enum KeyValueScenario {
     }
 
     /// Reads back every key of `ledgers`.
-    /// - Parameter seconds: to get through.
+    /// - Parameter seconds: the time limit.
     static func verify(
         _ plan: KeyValuePlan, codec: KeyValueCodec, ledgers: [KeyValueLedger], seconds: Double, live: LiveCounters
     ) throws(LoadGenError) -> [ReadFindings] {

@@ -1,5 +1,5 @@
-// What the key-value clients do over RESP: write, read at random, read everything back. Each keeps its promises in a
-// ledger and checks every byte that it is given.
+// The key-value workloads over RESP: write, read at random, and read everything back. Writers record acknowledgements
+// in a ledger, and readers check every byte against it.
 import Base
 import LabKit
 
@@ -63,7 +63,7 @@ struct ReadFindings: Sendable {
     var unknownApplied: UInt64 = 0
     var examples: [String] = []
 
-    /// - Parameter before: what had been promised when the read began, if others write meanwhile.
+    /// - Parameter before: the acknowledged version when the read began. Pass it if writes run concurrently.
     mutating func judge(
         _ key: UInt32, _ reply: RESPReply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil
     ) {

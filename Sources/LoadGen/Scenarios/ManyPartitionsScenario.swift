@@ -1,6 +1,5 @@
-// Many partitions on a few nodes: what they cost while nothing happens, how soon all have a leader again when the node
-// is killed that led a third of them, and how soon they take records after every node was killed. Runs on the main
-// thread, which starts and ends the nodes.
+// Measures many partitions on a few nodes: their idle cost, the time to elect new leaders after one node is killed, and
+// the time to accept records after all nodes restart. Runs on the main thread, which starts and stops the nodes.
 import Base
 import LabKit
 import StrataClient
@@ -9,14 +8,14 @@ struct ManyPartitionsPlan: Sendable {
     var endpoints: [String]
     var topic: String
     var partitions: UInt32
-    /// Over which the nodes' processor time is taken while nobody asks them for anything.
+    /// How long the processor time of idle nodes is measured.
     var idleSeconds: Double
 }
 
 struct ManyPartitionsOutcome: Sendable {
     /// From the topic's creation until each partition has taken a record.
     var creationSeconds = 0.0
-    /// Of a core, the busiest node's.
+    /// The busiest idle node's processor use, as a fraction of a core.
     var idleShare = 0.0
     var metricsSeconds = 0.0
     var metricsSeries = 0
@@ -117,7 +116,7 @@ struct ManyPartitionsScenario {
         try await withStrataClient(plan.endpoints, options: options, body)
     }
 
-    /// Writes a record to each partition; many at a time, each until it is taken.
+    /// Writes one record to each partition, concurrently and with retries.
     /// - Returns: seconds from `start` until the last was acknowledged.
     private func writeToAll(since start: UInt64) throws(LoadGenError) -> Double {
         let plan = plan
@@ -142,7 +141,7 @@ struct ManyPartitionsScenario {
 
     // MARK: nodes
 
-    /// Until no group of any node has anything to do, and leaders are spread.
+    /// Waits until all groups are idle and leaders are balanced.
     func waitUntilQuiet() throws(LoadGenError) {
         let deadline = MonotonicClock.now() + UInt64(Self.settleSeconds * 1e9)
         while MonotonicClock.now() < deadline {
@@ -157,7 +156,7 @@ struct ManyPartitionsScenario {
         throw LoadGenError.cluster("the nodes did not come to rest\n" + cluster.logTails())
     }
 
-    /// Of a core, of each node while nobody asks it for anything.
+    /// Measures each idle node's processor use, as a fraction of a core.
     func idleShares() throws(LoadGenError) -> [Double] {
         // Logs are sealed in the first second of quiet.
         MonotonicClock.sleep(seconds: min(2, plan.idleSeconds))
@@ -170,7 +169,7 @@ struct ManyPartitionsScenario {
         return zip(usage(), before).compactMap { after, before in before.map { after?.processorShare(since: $0) ?? 0 } }
     }
 
-    /// How long a node takes to answer for its metrics, and how many series they are.
+    /// Measures the median response time of `/metrics` and counts its series.
     private func metrics() throws(LoadGenError) -> (seconds: Double, series: Int) {
         var seconds: [Double] = []
         var series = 0

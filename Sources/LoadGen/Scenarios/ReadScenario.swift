@@ -21,7 +21,7 @@ struct ReadScenarioPlan: Sendable {
 }
 
 enum ReadScenario {
-    /// Between two looks at the clock.
+    /// Records between two clock reads.
     private static let recordsPerLook: UInt64 = 1024
 
     static func run(_ plan: ReadScenarioPlan, live: LiveCounters) async throws -> ScenarioResult {

@@ -1,6 +1,6 @@
-// Records through faults: idempotent producers write to a topic of several partitions while consumers read it, from its
-// leaders, from whoever answers, and here and there again. The log checker is told of everything that they see. Bounded
-// in rate and in records. It must never tell it of an outcome that the client did not say.
+// Checks a topic during faults. Idempotent producers write to several partitions. Consumers follow the leaders, follow
+// any replica, and reread random ranges. Everything they see goes to the log checker, which must only get outcomes that
+// the client reported. The rate and the number of records are bounded.
 import Base
 import LabKit
 import Records
@@ -14,7 +14,7 @@ final class RecordLogWorkload: Sendable {
         case leaders
         /// Follows any replica from the beginning.
         case replicas
-        /// Reads a part anew, again and again, from any replica.
+        /// Repeatedly reads a random range from any replica.
         case parts
         /// Reads everything when all is over.
         case last
@@ -29,18 +29,18 @@ final class RecordLogWorkload: Sendable {
 
     private static let partitions = 3
     private static let replicationFactor: UInt32 = 3
-    /// Of each producer. The second one gives up early, so that outcomes stay unknown.
+    /// One timeout per producer. The second is short, to produce unknown outcomes.
     private static let requestTimeouts: [Duration] = [.seconds(10), .seconds(1)]
     /// Records that a producer sends to one partition without waiting in between.
     private static let recordsPerBurst = 10
-    /// Rest of a producer between two bursts: the records are there to be judged, not to load the cluster.
+    /// A producer's pause between two bursts. The records are for checking, not for load.
     private static let pauseSeconds = 0.05
-    /// Random bytes behind the numbers of a value.
+    /// The maximum number of random bytes after a value's header.
     private static let fillerBytesMax = 200
-    /// Of a consumer that reads parts.
+    /// The length of a range that the `parts` reader reads.
     private static let partRecords: UInt64 = 1000
     private static let partPause = Duration.seconds(1)
-    /// After a stream that could not be resumed.
+    /// The pause after a stream that could not be resumed.
     private static let retryPause = Duration.milliseconds(100)
     /// Reading everything back may wait this long for a leader.
     private static let lastReadTimeout = Duration.seconds(30)
@@ -55,7 +55,7 @@ final class RecordLogWorkload: Sendable {
         pause = .seconds(max(Self.pauseSeconds, seconds * recordsPerPause / Double(LogChecker.recordsMax)))
     }
 
-    /// Writes and reads until ``stop()``, then until every record's fate is known.
+    /// Writes and reads until `stop()`, then waits for all pending receipts.
     func run(endpoints: [String]) async throws {
         try await withClient(endpoints, requestTimeout: ClientOptions().requestTimeout) { client in
             try await client.createTopic(
@@ -74,7 +74,7 @@ final class RecordLogWorkload: Sendable {
 
     private var isOver: Bool { isStopped.load(ordering: .relaxed) || Interruption.isRequested }
 
-    /// What is known without reading everything back: for a cluster that does not answer any more.
+    /// The verdict without the final read, for a cluster that no longer answers.
     var verdictSoFar: LogVerdict { checker.withLock { $0.verdict(after: nil) } }
 
     /// Reads everything back and judges; after ``run(endpoints:)`` has returned.
@@ -112,7 +112,7 @@ extension RecordLogWorkload {
         var receipt: PendingReceipt
     }
 
-    /// Returns when the producers have been stopped and the fate of all records is known.
+    /// Returns when the producers have stopped and every send has succeeded or failed.
     private func produce(_ endpoints: [String]) async throws {
         try await withThrowingDiscardingTaskGroup { group in
             for (number, timeout) in Self.requestTimeouts.enumerated() {
@@ -164,7 +164,7 @@ extension RecordLogWorkload {
         }
     }
 
-    /// Every failure but an unknown one says that the record was certainly not stored; the checker holds it to that.
+    /// Reports an outcome. Any failure except `unknown` promises that the record was not stored, which is checked.
     private func complete(
         _ producer: UInt32, _ sequence: UInt32, _ partition: Int, _ result: Result<RecordReceipt, ClientError>
     ) {
@@ -193,7 +193,7 @@ extension RecordLogWorkload {
         }
     }
 
-    /// Goes on after every failure where it was.
+    /// Follows a partition and resumes at the same position after every failure.
     private func follow(
         _ client: StrataClient, _ partition: Int, by reader: Reader, _ options: ReadOptions
     ) async {
@@ -218,7 +218,7 @@ extension RecordLogWorkload {
         }
     }
 
-    /// Reads on from the reader's position; returns when it has reached `end` or, if it doesn't follow, everything.
+    /// Reads from the reader's position up to `end`. Without `options.follows`, it also stops at the end of the log.
     private func read(
         _ client: StrataClient, _ partition: Int, by reader: Reader, _ options: ReadOptions, until end: UInt64
     ) async throws {
@@ -249,7 +249,7 @@ extension RecordLogWorkload {
             }
             if let error = run.error { throw error }
         } catch {
-            // What can't be read is not what was sent.
+            // Report undecodable data as a record that no producer sent.
             isReadable = false
             found.append((next, RecordLogValue.decode([])))
         }

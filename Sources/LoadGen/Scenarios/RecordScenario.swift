@@ -24,7 +24,7 @@ enum RecordScenario {
         var firstError: String?
     }
 
-    /// Senders that share a tally, so that neither a lock nor memory for histograms counts.
+    /// The number of tallies that the senders share: enough to avoid lock contention, few enough to save memory.
     private static let tallies = 8
 
     /// - Returns: the row, and the first error if there was one.

@@ -1,6 +1,6 @@
-// Increments through faults: what nobody may do twice, sent again in sessions until it is answered. In the end each
-// counter must be exactly the number of answered increments: less is a lost one, more is one that was applied twice. It
-// must never count an increment as answered that was not, nor leave out one whose outcome nobody knows.
+// Checks exactly-once increments during faults. Clients retry increments in sessions. In the end, a counter below its
+// acknowledged increments shows a loss; one above its acknowledged plus unknown increments shows a duplicate. An
+// increment must never count as acknowledged without a reply, and no unknown outcome may be left out.
 import LabKit
 import StrataClient
 import Synchronization
@@ -10,7 +10,7 @@ final class SessionWorkload: Sendable {
         var acknowledged: Int64 = 0
         var unknown: Int64 = 0
         var refused: Int64 = 0
-        /// Answers that were not above the client's last one: each increment is answered once and in order.
+        /// Replies that were not greater than the client's previous one. Correct replies strictly increase.
         var repeated: Int64 = 0
         var lastAnswer: Int64 = 0
     }
@@ -20,10 +20,10 @@ final class SessionWorkload: Sendable {
     private let prefix: String
 
     private static let clients = 4
-    /// Rest of a client between two increments: they are there to be counted, not to load the cluster.
+    /// A client's pause between two increments. They are for checking, not for load.
     private static let pause = Duration.milliseconds(40)
 
-    /// - Parameter prefix: of the keys, told apart from what other scenarios write.
+    /// - Parameter prefix: separates these keys from those of other scenarios.
     init(prefix: String) {
         self.prefix = prefix
         counters = Mutex(Array(repeating: Counter(), count: Self.clients))
@@ -86,7 +86,7 @@ final class SessionWorkload: Sendable {
 /// What became of the increments.
 struct SessionVerdict: Hashable, Sendable {
     var acknowledged: Int64 = 0
-    /// Nobody knows: out of time, or the session ended. Each may have been applied once.
+    /// Increments that timed out or whose session ended. Each may have been applied once.
     var unknown: Int64 = 0
     /// Certainly not applied.
     var refused: Int64 = 0

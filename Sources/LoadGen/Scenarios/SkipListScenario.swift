@@ -1,5 +1,5 @@
-// The memtable's skip list alone: one thread, in process, entries of 16 + 100 bytes, put and got in key order or at
-// random, with or without the hash index. The floor under everything that the store can do.
+// Measures the memtable's skip list alone: one thread puts and gets entries of 16 + 100 bytes, in key order or at
+// random, with or without the hash index. This is a lower bound for the store's cost.
 import Base
 import LabKit
 import Memory
@@ -54,7 +54,7 @@ struct SkipListScenario {
         }
     }
 
-    /// The number of each entry, once.
+    /// Returns all entry numbers, in order or shuffled.
     func order(seed: UInt64, stream: UInt64) -> [UInt32] {
         var random = SeededRandom(seed: seed, stream: stream)
         let numbers = 0..<UInt32(entries)

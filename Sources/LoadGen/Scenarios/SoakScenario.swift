@@ -1,6 +1,5 @@
-// A steady load over a long time, on topics that keep little: records come in at a bounded rate, are read, and are
-// removed again. Whatever the nodes hold, memory, open files, space on the disk, must stop growing. Runs on the main
-// thread.
+// A long, steady load on a topic with short retention: records are written at a fixed rate, read and removed. The
+// nodes' memory, open files and disk use must stop growing. Runs on the main thread.
 import Base
 import Foundation
 import Glibc
@@ -17,16 +16,16 @@ struct SoakPlan: Sendable {
     var recordBytes = 1000
     var bytesPerSecond = 2_000_000
 
-    /// Between two looks at the nodes.
+    /// The sampling interval.
     var sampleSeconds: Double { min(10, seconds / 40) }
 
-    /// Kept of each partition: what comes in during a twentieth of the time, so that removal begins early.
+    /// Retention per partition: the data of a twentieth of the run, so that removal begins early.
     var retentionBytes: Int { min(max(bytesPerPartition / 20, 256 << 10), 64 << 20) }
     var segmentBytes: Int { max(retentionBytes / 4, 64 << 10) }
 
     private var bytesPerPartition: Int { Int(Double(bytesPerSecond) * seconds) / Int(partitions) }
 
-    /// What a partition may hold at any time: removal looks at it every few seconds, and takes whole segments.
+    /// The most that a partition may hold. Retention runs every few seconds and removes whole segments.
     var roomBytes: Int { retentionBytes + 3 * segmentBytes + 10 * bytesPerSecond / Int(partitions) }
 }
 
@@ -45,7 +44,7 @@ struct NodeHoldings: Hashable, Sendable {
             memoryBytes: usage.residentBytes, openFiles: files.count, diskBytes: allocatedBytes(below: folder))
     }
 
-    /// Of all files; those that vanish meanwhile count nothing.
+    /// Sums the allocated bytes of all files, skipping files that are deleted meanwhile.
     private static func allocatedBytes(below folder: String) -> UInt64 {
         guard let paths = FileManager.default.enumerator(atPath: folder) else { return 0 }
         var sum: UInt64 = 0
@@ -58,7 +57,7 @@ struct NodeHoldings: Hashable, Sendable {
 }
 
 struct SoakOutcome: Sendable {
-    /// Of each node, in the order of time.
+    /// Samples by node, then by time.
     var samples: [[NodeHoldings]] = []
     var recordsWritten: UInt64 = 0
     var recordsRead: UInt64 = 0

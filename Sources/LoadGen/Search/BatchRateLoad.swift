@@ -16,7 +16,7 @@ final class BatchRateLoad: Sendable {
             /// The greatest offset at which a batch was stored.
             var lastOffset: UInt64 = 0
             var due: [UInt64: UInt64] = [:]
-            /// Readers that have a batch which others still lack: a bit for each.
+            /// For each partly delivered batch, a bit mask of the readers that have it.
             var readers: [UInt64: UInt64] = [:]
             var done: [Acknowledgement] = []
             var failed: [Acknowledgement] = []
@@ -35,7 +35,7 @@ final class BatchRateLoad: Sendable {
             }
         }
 
-        /// It was never sent: too much was in front of it.
+        /// Counts a batch as failed because it waited too long to be sent.
         func giveUp(due: UInt64, now: UInt64) {
             state.withLock { $0.failed.append(Acknowledgement(due: due, completed: now)) }
         }
@@ -61,9 +61,8 @@ final class BatchRateLoad: Sendable {
             }
         }
 
-        /// It is where it should be, or with one of several readers, counted from 0.
-        /// - Returns: for how long it was on its way, in nanoseconds; nil when it was given up before, or when another
-        ///   reader lacks it.
+        /// Records that a batch was acknowledged, or that `reader` (counted from 0) received it.
+        /// - Returns: nanoseconds since the batch was due; nil if it is no longer pending or another reader lacks it.
         func complete(_ batch: UInt64, reader: Int = 0, of readers: Int = 1) -> UInt64? {
             let now = MonotonicClock.now()
             return state.withLock { state in
@@ -79,7 +78,7 @@ final class BatchRateLoad: Sendable {
             }
         }
 
-        /// Whatever is still under way has failed.
+        /// Counts all pending batches as failed.
         func giveUpRest() {
             let now = MonotonicClock.now()
             state.withLock { state in
@@ -110,7 +109,7 @@ final class BatchRateLoad: Sendable {
         }
     }
 
-    /// Returns when everything that was begun has ended.
+    /// Runs one trial at `rate` records per second and waits for all its batches.
     func offer(_ rate: Double, windowSeconds: Double, live: LiveCounters) async throws -> RateTrial {
         for partition in partitions {
             partition.state.withLock { state in
@@ -126,7 +125,7 @@ final class BatchRateLoad: Sendable {
             let begun = MonotonicClock.now()
             let start = begun + UInt64(plan.warmupSeconds * 1e9)
             let window = start..<start + UInt64(windowSeconds * 1e9)
-            // Before anything is sent: what this trial writes comes behind.
+            // Read the offsets before sending, so that readers start before this trial's batches.
             let offsets = partitions.map { $0.state.withLock { $0.lastOffset } }
             async let _ = read(client, from: offsets, live)
             await withDiscardingTaskGroup { group in
@@ -143,7 +142,7 @@ final class BatchRateLoad: Sendable {
         return trial(rate, window)
     }
 
-    /// Notes of each batch when a reader of its partition has it, until it is cancelled.
+    /// Runs the readers, which record each batch's delivery, until the task is cancelled.
     private func read(_ client: StrataClient, from offsets: [UInt64], _ live: LiveCounters) async {
         guard plan.workload == .deliver else { return }
         await withDiscardingTaskGroup { group in
@@ -159,7 +158,7 @@ final class BatchRateLoad: Sendable {
         _ client: StrataClient, _ number: Int, _ reader: Int, from offset: UInt64, _ live: LiveCounters
     ) async {
         let (partition, readers) = (partitions[number], plan.readers)
-        // A batch's place in the log does not tell its number: refused ones have none.
+        // The offset does not give the batch number, because refused batches have no offset.
         let codec = ingest.codec(UInt32(number))
         // A reader that fails leaves its batches undelivered, which the trial counts.
         try? await client.consumeBatches(

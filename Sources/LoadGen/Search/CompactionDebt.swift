@@ -1,5 +1,5 @@
-// Whether a rate of writes was paid for. An LSM tree takes writes faster than it compacts them for a while, so a short
-// trial may show a rate that the store can't keep. This only judges; it never waits for a compaction.
+// Checks that compaction kept up with a write rate. An LSM tree can accept writes faster than it compacts them for a
+// while, so a short trial may show an unsustainable rate. The check never waits for a compaction.
 import LabKit
 
 enum CompactionDebt {

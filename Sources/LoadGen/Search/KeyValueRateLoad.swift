@@ -7,15 +7,15 @@ struct KeyValueRateLoad {
     let endpoints: [SocketAddress]
     let codec: KeyValueCodec
     let plan: RatePlan
-    /// In a cluster that lives on.
+    /// Nil unless the cluster is external.
     let footprint: Footprint?
-    /// Of every trial until now.
+    /// One ledger per trial.
     private(set) var ledgers: [KeyValueLedger] = []
     private(set) var firstError: String?
     private var nextKey = Self.firstKey
 
     static let connections = 128
-    /// Those before it belong to kv_write.
+    /// Lower key numbers belong to kv_write.
     static let firstKey: UInt32 = 1 << 24
     /// Bounds the ledger of a trial that asks for more than any machine can do.
     private static let keysMax = 16_000_000.0
@@ -28,7 +28,7 @@ struct KeyValueRateLoad {
         self.footprint = footprint
     }
 
-    /// Blocks for the length of the trial, and until what was begun has ended.
+    /// Runs one trial. Blocks until all its writes have ended.
     mutating func offer(
         _ rate: Double, windowSeconds: Double, live: LiveCounters
     ) throws(LoadGenError) -> RateTrial {

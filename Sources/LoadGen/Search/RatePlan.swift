@@ -14,19 +14,19 @@ enum RateWorkload: String, ExpressibleByArgument, CaseIterable, Sendable {
 
 struct RatePlan: Hashable, Sendable {
     var workload: RateWorkload
-    /// What a rate must keep to count as sustained.
+    /// The objective that a sustained rate must meet.
     var objective: Objective
-    /// What the answer must keep; else the exit status is 99.
+    /// Objectives for the result. Missing one gives exit status 99.
     var thresholds: [Objective] = []
-    /// Of a sweep, per second; empty when they are to be found.
+    /// The rates of a sweep, per second; empty to choose them automatically.
     var rates: [Double] = []
     /// Whether the highest sustained rate is looked for, and not the whole curve.
     var isSearch: Bool
     /// The first rate to try, per second.
     var firstRate: Double
-    /// Of produce and deliver.
+    /// For produce and deliver.
     var recordsPerBatch = 100
-    /// Of deliver: readers of each partition that must have a batch, at most 64.
+    /// For deliver: readers of each partition that must receive a batch, at most 64.
     var readers = 1
     var warmupSeconds = 0.5
     var windowSeconds = 2.0
@@ -36,7 +36,7 @@ struct RatePlan: Hashable, Sendable {
     static let ratesMax = 24
     static let recordsPerBatchMax = 10_000
 
-    /// Of each partition.
+    /// The limit per partition.
     static let batchesInFlight = 16
 
     /// For one trial of batches.
@@ -52,7 +52,7 @@ struct RatePlan: Hashable, Sendable {
         return plan
     }
 
-    /// An operation is given up after this long: by then its rate has failed, and what waits would hold up the next.
+    /// An operation's timeout. By then the rate has failed, and a backlog would delay the next trial.
     var giveUpSeconds: Double { max(1, 2 * (objective.responseSecondsMax ?? 0)) }
 }
 

@@ -1,6 +1,5 @@
-// The search for the highest sustained rate: doubles until a rate fails, halves the gap, then confirms the answer with
-// a longer trial. Pure: it names the next trial and is told how it went. One bad trial is not believed, because a flush
-// or a neighbour may have caused it; two are.
+// Searches for the highest sustained rate: doubles until a rate fails, bisects, then confirms with a longer trial. The
+// caller runs the trials. A probe must fail twice, because a flush or a noisy neighbour may cause one failure.
 
 struct RateSearch: Hashable, Sendable {
     enum Step: Hashable, Sendable {
@@ -28,7 +27,7 @@ struct RateSearch: Hashable, Sendable {
         next = .probe(first)
     }
 
-    /// How the trial went that `next` names.
+    /// Records the outcome of the trial in `next` and chooses the following step.
     mutating func record(isSustained: Bool) {
         switch next {
         case .done: return
@@ -45,7 +44,7 @@ struct RateSearch: Hashable, Sendable {
                 next = .done(rate)
                 return
             }
-            // Short trials flattered it: down by 5 %, then 10 %, then 15 %.
+            // The short trials were too optimistic. Lower the rate by 5 %, then 10 %, then 15 %, and so on.
             refutations += 1
             let lower = Self.rounded(rate * (1 - Self.precision * Double(refutations)))
             next = lower < Self.rateMin ? .done(nil) : .confirm(lower)

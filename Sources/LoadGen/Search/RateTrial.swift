@@ -1,5 +1,5 @@
-// One offered rate, judged: what was due in a window, how long it took, and whether the queue in front of the system
-// grew. Pure arithmetic over times; nothing is dropped, and what was given up counts with the time that it waited.
+// Evaluates one offered rate: the operations due in a window, their response times, and whether a backlog grew. No
+// operation is dropped; a failed one counts with the time that it waited.
 import LabKit
 
 /// The operations of an open loop at one rate.
@@ -18,14 +18,14 @@ struct RateTrial: Sendable {
 
     /// Moments at which the queue is measured.
     private static let backlogSamples = 11
-    /// A queue that grows by less than this share of what is due is no trend, nor is one of a few operations.
+    /// Backlog growth is ignored up to this fraction of the due operations, or up to `growthMin` operations.
     private static let growthShareMax = 0.01
     private static let growthMin = 16.0
-    /// Arrivals are random, so what is done in a window is compared with what was due in it.
+    /// The fraction of due operations that must complete. Arrivals are random, so the nominal rate is not the base.
     private static let achievedShareMin = 0.95
 
-    /// What it came to.
-    /// - Parameter objective: what the rate must keep to be sustained, besides being done.
+    /// Evaluates the trial.
+    /// - Parameter objective: a further condition for a sustained rate, besides keeping up with arrivals.
     func point(_ objective: Objective? = nil) -> RatePoint {
         let seconds = Double(window.count) / 1e9
         var response = LatencyHistogram()
@@ -62,7 +62,7 @@ struct RateTrial: Sendable {
         return point
     }
 
-    /// Operations by which the queue grew from the window's begin to its end: the trend, not the difference.
+    /// The backlog's growth over the window, in operations. Comes from a fitted trend, not from the end points.
     private var backlogGrowth: Double {
         let all = done + failed
         let due = all.map(\.due).sorted()
@@ -87,7 +87,7 @@ struct RateTrial: Sendable {
 }
 
 extension RateTrial {
-    /// The clients of several threads that shared a rate.
+    /// Merges the outcomes of several threads that shared one rate.
     /// - Parameter outcomes: at least one.
     init<Workload>(_ offeredPerSecond: Double, _ outcomes: [ClosedLoopOutcome<Workload>]) {
         self.init(

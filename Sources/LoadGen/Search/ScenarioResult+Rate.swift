@@ -1,4 +1,4 @@
-// An offered rate as a row of a report, and a row as if its rate had been offered.
+// Conversions between a `RatePoint` and a report's row.
 import LabKit
 
 extension ScenarioResult {
@@ -18,7 +18,7 @@ extension ScenarioResult {
 }
 
 extension RatePoint {
-    /// A closed loop offers its own rate, and its latencies are service times; an open one has response times.
+    /// For a closed loop, the offered rate is the achieved one, and service times stand in for response times.
     init(_ result: ScenarioResult) {
         self.init(
             offeredPerSecond: result.offeredPerSecond ?? result.operationsPerSecond,

@@ -3,7 +3,7 @@
 import LabKit
 
 extension Suite {
-    /// Above this share of the 99th percentile, and above a millisecond, the generator itself is part of the answer.
+    /// The generator's lateness distorts a result if it exceeds both this fraction of the p99 and a millisecond.
     private static let lagShareMax = 0.1
     private static let lagSecondsMax = 0.001
     /// Rates between the last that was sustained and the first that was not.
@@ -108,7 +108,7 @@ extension Suite {
         return point
     }
 
-    /// The answer as a row of the report, and the checks that belong to it.
+    /// Adds the sustained rate or the knee to the report, with its checks.
     private func conclude(_ plan: RatePlan) {
         let answer = plan.isSearch ? report.curve?.sustained : report.curve?.knee
         if let answer {
@@ -131,7 +131,7 @@ extension Suite {
         checkLateness(of: answer)
     }
 
-    /// Whether a point keeps what the user demands.
+    /// Adds a check that `point` meets the user's thresholds.
     func checkThresholds(_ thresholds: [Objective], of point: RatePoint) {
         addThresholdCheck(misses: thresholds.flatMap { $0.misses(of: point) })
     }

@@ -9,16 +9,16 @@ import Synchronization
 struct ServerScript: Sendable {
     /// From a request to its answer.
     var serviceSeconds = 0.0
-    /// In each cycle nothing is answered for this long; what was due then is answered at its end.
+    /// Each cycle begins with a pause of this length. Replies due during the pause are sent when it ends.
     var pauseSeconds = 0.0
     var cycleSeconds = 1.0
-    /// At most so many answers in a second.
+    /// The maximum reply rate.
     var answersPerSecond = Double.infinity
     /// The number of the write that is acknowledged and forgotten, from 1.
     var lostWrite: Int?
 
-    /// The response time that a fraction of operations does not exceed, when they are due at equal distances over whole
-    /// cycles; in seconds. The share of the pause waits, between nothing and the whole pause.
+    /// The exact response time at `quantile`, in seconds, for evenly spaced requests over whole cycles. Requests that
+    /// fall into the pause wait between zero and the whole pause.
     func truth(at quantile: Double) -> Double {
         let waiting = pauseSeconds / cycleSeconds
         return serviceSeconds + pauseSeconds * max(0, quantile - (1 - waiting)) / waiting
@@ -62,7 +62,7 @@ private struct ScriptedServerLoop: ~Copyable {
     private struct Client {
         var descriptor: Int32 = -1
         var received: [UInt8] = []
-        /// Tells an answer to an earlier client of the slot from those to this one.
+        /// Identifies the connection, so that it gets no reply meant for the slot's previous client.
         var number = 0
     }
 

@@ -1,4 +1,4 @@
-// The checks of time and arithmetic: scripted servers whose response times are known by arithmetic.
+// Checks LoadGen's timing and statistics against scripted servers whose response times can be calculated.
 import Base
 import LabKit
 import Synchronization
@@ -11,11 +11,11 @@ extension SelfTest {
     /// Enough for a 99th percentile over the cycles, and few enough that the generator is idle most of the time.
     private static let writesPerSecond = 275.0
     private static let cycles = 4.0
-    /// More than writes that are under way at the end of a pause.
+    /// More than the number of pending writes at the end of a pause.
     private static let connections = 80
     private static let codec = KeyValueCodec(seed: 21, valueBytes: 32)
 
-    /// Percentiles come from merged histograms: those are as exact as one, a mean of percentiles is not.
+    /// Checks that merged histograms give the same percentiles as a single one. A mean of percentiles does not.
     static func mergedHistograms() throws(LoadGenError) -> SelfTestVerdict {
         var random = SeededRandom(seed: 5)
         var one = LatencyHistogram()
@@ -39,7 +39,7 @@ extension SelfTest {
                 + "would be \(milliseconds(mean))")
     }
 
-    /// What an open loop reports, against the truth.
+    /// Compares an open loop's percentiles with the calculated ones.
     static func responseTimes() throws(LoadGenError) -> SelfTestVerdict {
         let quantiles = [0.5, 0.9, 0.99, 1]
         return try undisturbed { () throws(LoadGenError) in
@@ -55,7 +55,7 @@ extension SelfTest {
         }
     }
 
-    /// Measures again after a failure, as other programs may have held the processors. A wrong instrument fails always.
+    /// Retries a failed check, because other programs may have used the processors. A real error fails every time.
     private static func undisturbed(
         _ measure: () throws(LoadGenError) -> SelfTestVerdict
     ) throws(LoadGenError) -> SelfTestVerdict {
@@ -64,7 +64,7 @@ extension SelfTest {
         return verdict
     }
 
-    /// Writes at equal distances over whole cycles.
+    /// Writes at equal intervals over whole cycles.
     private static func openLoop() throws(LoadGenError) -> LatencySummary {
         let server = try ScriptedServer(stalling)
         defer { server.stop() }
@@ -83,8 +83,8 @@ extension SelfTest {
         return trial.point(try objective("max<10s")).response
     }
 
-    /// Clients that wait for each answer, timed from the send: they send nothing while the server stalls, so a stall is
-    /// one slow operation of each among many. Most load generators report this.
+    /// Shows coordinated omission, which most load generators have. Closed-loop clients send nothing while the server
+    /// stalls, so each stall appears as only one slow operation per client.
     static func naiveMethod() throws(LoadGenError) -> SelfTestVerdict {
         let server = try ScriptedServer(stalling)
         defer { server.stop() }

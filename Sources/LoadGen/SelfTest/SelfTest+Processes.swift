@@ -10,7 +10,7 @@ extension SelfTest {
     private static let data = ".bench-data"
     private static let results = "Results"
 
-    /// A server that forgets one acknowledged write makes the run end with 3, an honest one does not.
+    /// Checks that a run exits with 3 if the server loses an acknowledged write, and with 0 otherwise.
     static func lostRecord() throws(LoadGenError) -> SelfTestVerdict {
         var statuses: [ChildProcess.Status] = []
         for lostWrite in [nil, 40] {
@@ -28,8 +28,8 @@ extension SelfTest {
             detail: "nothing lost: \(statuses[0]), one acknowledged write lost: \(statuses[1])")
     }
 
-    /// Killed while it prepares, while its servers start, and while it measures. Its servers must end with it, and the
-    /// next run must remove its data.
+    /// Kills LoadGen while it prepares, while its servers start, and while it measures. The next run must leave none of
+    /// its servers or data.
     static func killedRuns() throws(LoadGenError) -> SelfTestVerdict {
         let here = FileManager.default.currentDirectoryPath + "/" + data
         let rates = [String](repeating: "200", count: RatePlan.ratesMax).joined(separator: ",")

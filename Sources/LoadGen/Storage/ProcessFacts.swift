@@ -24,7 +24,7 @@ enum ProcessFacts {
         field("VmRSS", in: "/proc/self/status").map { $0 * 1024 }
     }
 
-    /// Makes the peak begin at today's size (proc(5), `clear_refs`); false where that is not allowed.
+    /// Resets the peak to the current size (proc(5), `clear_refs`); false if that is not allowed.
     static func resetPeak() -> Bool {
         let file = open("/proc/self/clear_refs", O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { return false }

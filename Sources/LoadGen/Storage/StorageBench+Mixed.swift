@@ -1,16 +1,16 @@
-// The verb `mixed`: puts, gets and scans at a steady rate for as long as one likes, while somebody writes down how much
-// memory the process has. Its answer is the memory, not the speed.
+// The verb `mixed`: runs puts, gets and scans at a steady rate and samples the process's memory. It measures memory,
+// not speed.
 import Base
 import LabKit
 import Storage
 
 extension StorageBench {
-    /// Of a hundred operations.
+    /// Percentages of operations; the rest are scans.
     private static let puts = 50
     private static let gets = 45
-    /// Keys of one scan; the rest of the operations.
+    /// Keys per scan.
     private static let scanKeys = 20
-    /// How often memory is written down.
+    /// How often memory is sampled.
     private static let sampleNanoseconds: UInt64 = 500_000_000
     /// Operations between two looks at the clock.
     private static let groupMax = 64

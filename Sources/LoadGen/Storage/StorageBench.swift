@@ -11,14 +11,14 @@ struct StorageTally: Sendable {
     var found = 0
     /// Keys and values moved.
     var bytes = 0
-    /// A sum over what was read, so that the reading can't be left out.
+    /// A sum of bytes that were read, so that the compiler can't remove the reads.
     var touched: UInt64 = 0
     var start: UInt64 = 0
     var end: UInt64 = 0
     /// Only when every operation was timed.
     var latencies: LatencyHistogram?
     var failure: String?
-    /// Memory of the process, twice a second; only of mixed.
+    /// The process's memory, sampled twice a second; only for `mixed`.
     var residentBytes: [UInt64] = []
 
     var seconds: Double { MonotonicClock.seconds(from: start, to: end) }
@@ -103,7 +103,7 @@ struct StorageBench: Sendable {
         let buffer = values.buffer
         let isSynced = plan.isSynced || verb == .fillsync
         var clock = OperationClock(tally)
-        // The set-up of the values is not work of the engine.
+        // Exclude the set-up of the values from the measured time.
         tally.start = MonotonicClock.now()
         clock.begin()
         try buffer.withRaw { (buffer) throws(StorageError) in
@@ -133,8 +133,8 @@ struct StorageBench: Sendable {
         clock.begin()
         while tally.operations < plan.reads {
             key.set(random.below(plan.keys))
-            // As db_bench, which reads into a PinnableSlice: no array is made. Both ends of the value are touched, as
-            // by somebody who uses it.
+            // Like db_bench with its PinnableSlice, this makes no copy. It touches both ends of the value, as a real
+            // reader would.
             var valueBytes = 0
             let isFound = try key.bytes.withRaw { (key) throws(StorageError) in
                 if let tree {
@@ -199,7 +199,7 @@ struct StorageBench: Sendable {
         }
     }
 
-    /// A new iterator for each seek, as in db_bench: what opening one costs is part of the answer.
+    /// Opens a new iterator for each seek, as db_bench does, so the measurement includes that cost.
     private func seek(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
         var random = SeededRandom(seed: plan.seed, stream: UInt64(thread) + 0x2000)
         var key = StorageKeys(keyBytes: plan.keyBytes)

@@ -115,8 +115,8 @@ struct StorageCommand: ParsableCommand, DirectCommand {
         "use-existing-db", "sync", "disable-wal", "memtable-hash-index", "histogram", "no-write", "debug-ok",
     ]
 
-    /// db_bench's spellings as this command's: underscores become dashes, `--compression_type` is `--compression`, and
-    /// a flag may carry `=true`, `=1`, `=false` or `=0`. Other arguments stay as they are.
+    /// Translates db_bench's spellings: underscores become dashes, `--compression_type` becomes `--compression`, and a
+    /// flag may carry `=true`, `=1`, `=false` or `=0`. Other arguments stay as they are.
     /// - Parameter arguments: the command line without the program's name, beginning with `storage`.
     static func normalise(_ arguments: [String]) -> [String] {
         guard arguments.first == configuration.commandName else { return arguments }
@@ -196,9 +196,9 @@ struct StoragePlan: Sendable {
     var verbs: [StorageVerb]
     /// Distinct keys, and the range of random ones.
     var keys: Int
-    /// Of each thread.
+    /// Reads per thread.
     var reads: Int
-    /// Of each thread.
+    /// Writes per thread.
     var writes: Int
     var keyBytes: Int
     var valueBytes: Int
@@ -215,7 +215,7 @@ struct StoragePlan: Sendable {
     var cacheBytes: Int?
     /// Nil: the engine's default, or what follows from `cacheBytes`.
     var budgetBytes: Int?
-    /// Of mixed; nil: as many operations as `writes`.
+    /// The duration of `mixed`; nil runs `writes` operations instead.
     var seconds: Double?
     /// Operations per second of mixed; nil: no limit.
     var rate: Double?

@@ -24,8 +24,7 @@ struct StorageKeys {
     }
 }
 
-/// Values: slices of a buffer of 100-byte pieces of which each half repeats the other, so that a compressor halves
-/// them.
+/// Values are slices of a buffer of 100-byte chunks. Each chunk has two equal halves, so values compress to 50 %.
 struct StorageValues {
     private static let bufferBytes = 1 << 20
     private static let pieceBytes = 100

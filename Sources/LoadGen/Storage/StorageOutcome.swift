@@ -1,4 +1,4 @@
-// What a verb measured, as db_bench's report line, as LabKit's result, and as the families that only storage runs have.
+// A verb's result in three formats: db_bench's report line, LabKit's result, and storage-only Prometheus metrics.
 import Base
 import LabKit
 import Telemetry
@@ -100,7 +100,7 @@ struct StorageOutcome: Sendable {
         return result
     }
 
-    /// Families beside those of LabKit's report.
+    /// The Prometheus metric families that storage runs add to LabKit's report.
     static func families(_ outcomes: [StorageOutcome], identity: RunIdentity) -> String {
         var text = PrometheusText()
         func gauge(_ name: String, _ help: String, _ value: (StorageOutcome) -> Double?) {

@@ -36,7 +36,7 @@ enum StorageRun {
             failure = error
         }
         if command.noWrite {
-            // The environment is asked of other programs, whose memory would count as this run's.
+            // Skip the report: capturing the environment starts programs whose memory would count as this run's.
             if let failure { throw failure }
             return .success
         }
@@ -69,7 +69,7 @@ enum StorageRun {
             if let text = outcome.histogramText { StandardOutput.write(text + "\n") }
             done(outcome)
             if Interruption.isRequested || outcome.failure != nil {
-                // What closing would say now is not the news.
+                // An error from closing must not hide the original failure.
                 try? close(subject)
                 throw outcome.failure.map { .failed("\(verb.rawValue): \($0)") } ?? LoadGenError.interrupted
             }

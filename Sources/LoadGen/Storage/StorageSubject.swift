@@ -1,5 +1,5 @@
-// The engine under measurement, opened in a folder of its own, with the thread that writes its memtables out and the
-// brake that writers feel when that thread falls behind. It must never touch a folder that it did not make.
+// The storage engine under test, with a maintenance thread and a throttle for writers when that thread falls behind. It
+// must never touch a folder that holds other files.
 import Base
 import FileIO
 import Foundation
@@ -9,10 +9,10 @@ import LabKit
 import Storage
 import Synchronization
 
-/// One open store. `put` and the reads may be called by any thread.
+/// One open store. Any thread may write and read.
 final class StorageSubject: Sendable {
     let store: any KeyValueStore
-    /// `store`, when it is of the engine that keeps keys in order: its readers are faster than the protocol's.
+    /// `store` as an `LSMStore`, whose own read methods are faster than the protocol's; nil for other engines.
     let tree: LSMStore?
     /// The store with its write-ahead log around `store`, when the run keeps one.
     private let standalone: StandaloneStore?
@@ -24,18 +24,18 @@ final class StorageSubject: Sendable {
 
     private struct Log {
         var position = LogPosition.zero
-        /// What the store asked writers to wait and they have not yet.
+        /// Write delay that the store has requested and writers have not slept yet.
         var owedNanoseconds: UInt64 = 0
     }
 
-    /// A sleep shorter than this takes longer than it says.
+    /// Shorter sleeps overshoot, so delays accumulate until they reach this length.
     private static let sleepNanosecondsMin: UInt64 = 200_000
-    /// How often the maintenance thread looks for work, and writers for the brake's release.
+    /// Polling intervals of the maintenance thread and of blocked writers.
     private static let maintenanceSeconds = 0.001
     private static let brakeSeconds = 0.0001
-    /// A writer that is held this long is told so instead of hanging.
+    /// A writer that is blocked for this long gets an error.
     private static let brakeSecondsMax = 60.0
-    /// Stands in every folder that was made here, so that nothing else is ever removed.
+    /// A marker file in every folder that this type prepared. Folders without it are never removed.
     private static let marker = "loadgen-storage"
 
     /// Whether the engine can do what the plan asks.
@@ -101,9 +101,9 @@ final class StorageSubject: Sendable {
         WorkerThread(name: "maintenance") { [self] in maintain() }
     }
 
-    /// Writes a batch behind everything before it.
-    /// - Parameter isSynced: on the device before this returns; otherwise in the page cache, or without a log in
-    ///   memory.
+    /// Writes a batch after all earlier ones.
+    /// - Parameter isSynced: whether the batch is durable on return. Otherwise it is in the page cache, or only in
+    ///   memory if there is no log.
     func write(_ batch: WriteBatch, isSynced: Bool) throws(StorageError) {
         if store.needsBackpressure { try brake() }
         if let standalone { try standalone.write(batch, durability: isSynced ? .power : .process) }
@@ -131,7 +131,7 @@ final class StorageSubject: Sendable {
         return try store.performMaintenance()
     }
 
-    /// Ends the thread. What has no log is written to files first: it would be gone otherwise.
+    /// Stops the thread and closes the store. A store without a log is flushed first, or it would lose data.
     func close() throws(StorageError) {
         defer {
             isClosing.store(true, ordering: .releasing)
@@ -166,7 +166,7 @@ final class StorageSubject: Sendable {
         }
     }
 
-    /// Scans give keys in order; an engine without order sorts all of them for each.
+    /// Whether the engine keeps keys in order. Other engines sort all keys for each scan.
     var isOrdered: Bool { tree != nil }
 
     /// Writes the store's files back and asks the kernel to forget their pages. Only advice, as for fio's own cold

@@ -6,10 +6,9 @@ enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
     case fillseq, fillrandom, overwrite, fillsync
     case readrandom, multireadrandom, readmissing, readseq, seekrandom, readwhilewriting
     case compact, flush, waitforcompaction
-    /// Not of db_bench: puts, gets and scans together, for memory under load; see --duration, --rate, --memory-budget.
+    /// Not in db_bench: puts, gets and scans together, for memory under load; see --duration, --rate, --memory-budget.
     case mixed
-    /// Not of db_bench: what the page cache holds of the store is written and dropped, so that the next verb reads
-    /// cold.
+    /// Not in db_bench: syncs the store's files and drops them from the page cache, so the next verb reads cold.
     case dropcache
 
     /// Begins with an empty store unless --use-existing-db was given.

@@ -34,7 +34,7 @@ extension Target {
         scrape().map { ServerCounters(metrics: $0.metrics, deviceBytes: $0.pid.flatMap(ProcessFacts.deviceBytes(of:))) }
     }
 
-    /// `/metrics` of every server or of none, and its process where LoadGen started it.
+    /// Returns each server's `/metrics`, with its process id if LoadGen started it; empty if any server fails.
     func scrape() -> [(metrics: [UInt8], pid: Int32?)] {
         var servers: [(probe: NodeProbe?, pid: Int32?)] = []
         for node in cluster?.nodes ?? [] { servers.append((node.probe, node.process?.pid)) }

@@ -1,4 +1,4 @@
-// What the servers say of their own switches, so that a number carries what really ran and not what was asked for.
+// The option values that the servers report. Results are labelled with these, not with the requested values.
 import LabKit
 
 /// Labels of `strata_node_info` on a node's /metrics.
@@ -9,7 +9,7 @@ struct ServerFacts: Hashable, Sendable {
     var engine: String
     var transport: String
 
-    /// Nil when the disks are left alone.
+    /// The disk faults; nil if there are none.
     var fault: String?
 
     static let unknown = "unknown"
@@ -20,7 +20,7 @@ struct ServerFacts: Hashable, Sendable {
         return parse(String(decoding: body, as: UTF8.self))
     }
 
-    /// - Parameter labels: the position of each switch, by its name.
+    /// - Parameter labels: the value of each option, by name.
     init(_ labels: [String: String] = [:]) {
         func label(_ name: String) -> String { labels[name] ?? Self.unknown }
         backend = label("backend")

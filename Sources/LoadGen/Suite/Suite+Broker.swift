@@ -1,5 +1,4 @@
-// The broker's rows: what a topic takes in batches and record by record, how fast it is read, and how long a record is
-// on its way. Each row says itself what it measures.
+// The broker's rows: write throughput for batches and single records, read throughput, and delivery latency.
 import Base
 import LabKit
 
@@ -7,10 +6,10 @@ extension Suite {
     /// Senders that wait for one record each.
     private static let recordsInFlight = [64, 1024]
 
-    /// Partitions of each further topic: more would be another measurement, which ingest makes.
+    /// The partition limit for the topics after ingest. Only ingest measures more partitions.
     private static let partitionsMax = 6
 
-    /// Rows behind ingest.
+    /// The number of rows after ingest.
     static let brokerSteps = 4 + 2 * recordsInFlight.count
 
     /// Everything about the broker, one row after another. Reading needs the topic that ingest wrote.
@@ -62,7 +61,7 @@ extension Suite {
         add(result, nil)
     }
 
-    /// Half of what ingest came to: a saturated cluster would show the length of a queue.
+    /// Measures delivery latency. `rate` is half of ingest's, because saturation would only show queueing time.
     private func deliver(atMost rate: Double) throws(LoadGenError) {
         guard rate > 0 else { return }
         let live = begin("delivery", "produce to consume at \(NumberText.rate(rate)) records/s", loop: .open)
@@ -101,7 +100,7 @@ extension Suite {
         add(result, error)
     }
 
-    /// Nothing travels together but by chance: a message, a batch and a log entry for each record.
+    /// Measures without batching: each record has its own message, batch and log entry.
     private func produceRequests(_ inFlight: Int) throws(LoadGenError) {
         let row = "produce_request_\(inFlight)"
         let live = begin(row, "\(inFlight) requests of one record under way")

@@ -1,6 +1,5 @@
-// Chaos: writes, records and contended registers under a nemesis that a seed decides, then the proof that the cluster
-// came out of it whole: every node with the same state, a history that one copy of the store could have given, nothing
-// lost.
+// Chaos: runs writes, records and contended registers under seeded faults. Then checks that all nodes have the same
+// state, that the history is linearizable, and that nothing was lost.
 import Base
 import Foundation
 import LabKit
@@ -11,7 +10,7 @@ extension Suite {
     private static let chaosPartitions: UInt32 = 2
     private static let chaosRecordsPerBatch = 20
     private static let chaosBatchPause = Duration.milliseconds(40)
-    /// Unanswered writes may be repeated for this long after the faults have ended.
+    /// Keys are reserved for this much extra time, because the last fault may outlast the planned duration.
     private static let chaosDrainSeconds = 60.0
 
     /// Disturbs a running cluster under load. What was recorded is judged even when the cluster did not come back.
@@ -51,7 +50,7 @@ extension Suite {
         judge(load.registers.history)
         save(load.registers.history, in: cluster)
         if let failure {
-            // Nobody can read it back.
+            // The cluster failed, so the records can't be read back.
             judge(load.records.verdictSoFar)
             throw failure
         }
@@ -59,7 +58,7 @@ extension Suite {
         try converge(cluster)
     }
 
-    /// Says which faults can't be done here and why; there must be some left.
+    /// Reports the unsupported faults and the reason. Throws if no fault remains.
     private func explain(_ impossible: Set<ChaosFault>, remaining: Set<ChaosFault>) throws(LoadGenError) {
         let words = impossible.map(\.rawValue).sorted().joined(separator: ", ")
         let why = "false clocks need a C compiler (cc), late and breaking links need --network proxy"
@@ -154,7 +153,7 @@ final class ChaosLoad {
     /// When writes were acknowledged.
     func acknowledged(since time: UInt64) -> [UInt64] { control.acknowledgements(since: time).map(\.completed) }
 
-    /// Ends the load and hands over what it was promised.
+    /// Stops the load and adds its ledgers and results to `suite`.
     func finish(into suite: Suite, _ started: UInt64) throws(LoadGenError) {
         registers.stop()
         records.stop()

@@ -1,4 +1,4 @@
-// Failover: the trials, and what clients saw of them. In a cluster that lives on, leadership only moves.
+// Runs the failover trials and checks what clients saw. An external cluster only gets leadership transfers.
 import LabKit
 
 extension Suite {
@@ -33,7 +33,7 @@ extension Suite {
         conclude(outcome)
     }
 
-    /// Moves the leadership of the keys of a cluster that lives on, again and again.
+    /// Repeatedly transfers key-value leadership in an external cluster.
     func failover(_ cluster: RunningCluster) throws(LoadGenError) {
         let keys = failoverPlan.keys
         try footprint?.cover { $0.offeredEnd = keys.upperBound }

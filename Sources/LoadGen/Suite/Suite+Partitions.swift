@@ -1,4 +1,4 @@
-// The row about many partitions, and what it should come to.
+// Runs the scenario with many partitions and checks its targets.
 import LabKit
 
 extension Suite {
@@ -6,7 +6,7 @@ extension Suite {
     private static let idleShareMax = 0.02
     private static let replacedSecondsMax = 0.5
     private static let metricsSecondsMax = 0.05
-    /// However many partitions there are.
+    /// This limit does not depend on the number of partitions.
     private static let metricsSeriesMax = 2000
 
     /// Measures nodes that hold many partitions; kills and restarts them.

@@ -2,7 +2,7 @@
 import LabKit
 
 extension Suite {
-    /// Of the samples, at the start: caches fill, and the first records grow old.
+    /// The initial fraction of samples that is ignored, while caches fill and retention begins.
     private static let warmupShare = 0.4
     private static let memoryBytesMax = 16.0 * 1024 * 1024
     private static let openFilesMax = 16.0

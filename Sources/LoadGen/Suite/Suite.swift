@@ -1,5 +1,5 @@
-// One run from the first probe to the last check: in order, on the main thread, which alone starts and ends processes.
-// Whatever happens, what was measured until then becomes a report and the children are gone.
+// Runs a suite's steps in order on the main thread, the only thread that starts and stops processes. Even after a
+// failure, the results so far become a report and the child processes are stopped.
 import Base
 import Foundation
 import Glibc
@@ -13,7 +13,7 @@ final class Suite {
             if report.measurements > oldValue.measurements { hasMeasured() }
         }
     }
-    /// Where what is measured is kept while the run goes on; nil for nowhere.
+    /// Saves partial results during the run; nil if no results are written.
     private var partial: PartialRun?
     private var noise = NoiseLog()
     let progress: Progress
@@ -24,9 +24,9 @@ final class Suite {
     var ingest: (plan: IngestPlan, ledgers: [IngestLedger])?
     /// Written and read during the faults; judged once everything is read back.
     var recordLog: RecordLogWorkload?
-    /// In a cluster that lives on.
+    /// Nil unless the cluster is external.
     private(set) var footprint: Footprint?
-    /// While nothing is done to the nodes.
+    /// Counts elections until faults begin.
     private var elections: ElectionWatch?
     private let startedAt: UInt64
     let started: WallTime
@@ -34,7 +34,7 @@ final class Suite {
     /// Reading back may take this long before it counts as failed.
     private static let verifySeconds = 120.0
     static let latenessSecondsMax = 0.005
-    /// For the verdict on the recorded history.
+    /// Time limit of the linearizability check.
     private static let judgeSeconds = 30.0
 
     init(
@@ -57,8 +57,8 @@ final class Suite {
             scenarios: Suite.steps(plan, target), style: plan.progress)
     }
 
-    /// Of the keys and topics of a run. A repeated seed must not meet its own old keys in a cluster that lives on, nor
-    /// may generators that begin together with neighbouring seeds meet: each part is hashed before the next comes in.
+    /// The seed of a run's keys and topics. It includes time and process id, so a repeated seed does not reuse old keys
+    /// in an external cluster. Each part is hashed in turn, so generators with adjacent seeds don't collide.
     static func keySeed(_ seed: UInt64, started: WallTime, process: pid_t) -> UInt64 {
         let run = SeededRandom.mix(SeededRandom.mix(seed) ^ UInt64(bitPattern: started.milliseconds))
         return SeededRandom.mix(run ^ UInt64(truncatingIfNeeded: process))
@@ -90,7 +90,7 @@ final class Suite {
         }
         closeWatch()
         report.checks += noise.checks(knowsServers: target.cluster != nil)
-        // Before the servers are gone, which takes a while.
+        // Save now, because stopping the servers takes a while.
         partial?.save(report, seconds: MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()))
         removeFootprint()
         let series = course(progress.stop())
@@ -157,7 +157,7 @@ final class Suite {
             try failover(cluster)
         } else if let cluster = target.cluster {
             if !plan.runsScenarios, !plan.isAboutFaults {
-                // These measure, and disturb nobody.
+                // These kinds of run inject no faults.
             } else if !plan.injectsFaults {
                 progress.say("failover was left out, as asked")
             } else if plan.nodes > 2 {
@@ -166,7 +166,7 @@ final class Suite {
                 progress.say("failover needs three nodes or more: skipped")
             }
         }
-        // Generators have read back what they wrote.
+        // With several generators, each has already verified its own writes.
         if plan.workload?.generators ?? 1 == 1 { try verify() }
     }
 
@@ -188,7 +188,7 @@ final class Suite {
         report.nameRun(started: started)
     }
 
-    /// Under load alone nobody may have been elected.
+    /// Stops the election watch and checks that load alone caused no election.
     private func closeWatch() {
         guard let watch = elections else { return }
         elections = nil
@@ -287,7 +287,7 @@ final class Suite {
         checkValues(scenario, read.findings)
     }
 
-    /// Whether every read of a scenario found what it had to.
+    /// Adds a check that every read of a scenario returned a correct value.
     func checkValues(_ scenario: String, _ findings: [ReadFindings]) {
         let wrong = findings.reduce(0) { $0 + $1.lost + $1.corrupt }
         let example = findings.lazy.compactMap(\.examples.first).first
@@ -297,12 +297,12 @@ final class Suite {
                 detail: example ?? "every value read was the newest acknowledged one", isAboutData: true))
     }
 
-    /// - Parameter seconds: that it runs at most.
+    /// - Parameter seconds: the workload's maximum duration.
     func recordLogWorkload(seconds: Double) -> RecordLogWorkload {
         RecordLogWorkload(topic: "record-log-\(codec.tagText)", seed: plan.seed, seconds: seconds)
     }
 
-    /// Whether what several clients saw of the same keys could have come from one copy of the store.
+    /// Checks that the history is linearizable and adds the verdict to the report.
     func judge(_ history: [KeyOperation]) {
         var checker = LinearizabilityChecker()
         checker.secondsMax = Suite.judgeSeconds
@@ -367,7 +367,7 @@ final class Suite {
         checkVerification(result)
     }
 
-    /// Whether what producers and consumers saw of a topic could have come from one log.
+    /// Prints the log checker's verdict and adds it to the report.
     func judge(_ log: LogVerdict) {
         progress.say(log.line)
         for example in log.examples { progress.say("  \(example)") }

@@ -12,7 +12,7 @@ struct SuitePlan: Hashable, Sendable {
     var clients = clientsUsual
     var valueBytes = 256
     var trials = trialsQuick
-    /// Of the topic that ingest writes to.
+    /// Partitions of the ingest topic.
     var partitions = 6
     /// Whether leaders are killed under load.
     var injectsFaults = true
@@ -22,30 +22,30 @@ struct SuitePlan: Hashable, Sendable {
     var writeSeconds = 8.0
     var readSeconds = 5.0
     var warmupSeconds = 1.0
-    /// Of each further row about the broker.
+    /// The window of each broker row after ingest.
     var rowSeconds = 3.0
     var rowWarmupSeconds = 0.5
-    /// Of chaos.
+    /// The duration of chaos and soak.
     var chaosSeconds = 60.0
-    /// Those that chaos takes.
+    /// The faults that chaos may inject.
     var chaosFaults = Set(ChaosFault.allCases)
     /// Undisturbed load before each fault.
     var settleSeconds = 1.0
     /// What happens to the leader in each trial of a failover.
     var fault = LeaderFault.kill
-    /// Between the nodes.
+    /// The network between the nodes.
     var network = NetworkKind.loopback
-    /// Of search and sweep.
+    /// Set for `search` and `sweep`.
     var rates: RatePlan?
-    /// Of run.
+    /// Set for `run`.
     var workload: WorkloadPlan?
     var keepData = false
     var progress = ProgressStyle.auto
-    /// Further arguments of each server: the positions of its switches.
+    /// Extra command-line options for each server.
     var switches: [String] = []
-    /// Of the embedded cluster.
+    /// Applies to the embedded cluster only.
     var security = SecurityLevel.off
-    /// Leaves out the skip list and the broker's rows behind ingest.
+    /// Leaves out the skip list and the broker's rows after ingest.
     var isHeadlineOnly = false
     var name: String?
     var command: [String]
@@ -67,7 +67,7 @@ struct SuitePlan: Hashable, Sendable {
         if kind == .quick { shorten() }
     }
 
-    /// Enough to see that everything works.
+    /// Shortens all windows for a smoke test.
     mutating func shorten() {
         ingestSeconds = 2
         writeSeconds = 3

@@ -4,15 +4,15 @@
 enum Target {
     case embedded(EmbeddedCluster)
     case running(RunningCluster)
-    /// Of the self-test: it knows SET and GET and nothing else.
+    /// The self-test's server, which supports only SET and GET.
     case scripted(SocketAddress)
 
-    /// Nil when its nodes are not LoadGen's to start and to stop.
+    /// The embedded cluster, whose nodes LoadGen starts and stops; nil for other targets.
     var cluster: EmbeddedCluster? {
         if case .embedded(let cluster) = self { cluster } else { nil }
     }
 
-    /// Nil when it ends with the run, and what was written with it.
+    /// The external cluster, whose data outlives the run; nil for other targets.
     var running: RunningCluster? {
         if case .running(let cluster) = self { cluster } else { nil }
     }

@@ -6,7 +6,7 @@ import StrataClient
 
 /// Where a generator meets the others.
 struct GeneratorMeetingPoint: Hashable, Sendable {
-    /// Of one run of all generators: another run needs another.
+    /// Identifies one joint run of the generators. Each run needs a new name.
     var name: String
     /// How many meet.
     var generators: Int
@@ -25,8 +25,8 @@ struct GeneratorMeetingPoint: Hashable, Sendable {
         (name, generators) = (String(parts[0]), count)
     }
 
-    /// Blocks the main thread until all are there. Whoever fails ends the meeting for the others too.
-    /// - Parameter first: called when this generator came first: what it leaves in the cluster is then its to remove.
+    /// Blocks the main thread until all generators have arrived. If one fails here, the others fail too.
+    /// - Parameter first: called if this generator arrived first. It must then remove the meeting's keys later.
     func meet(
         _ endpoints: [String], first: () throws(LoadGenError) -> Void
     ) throws(LoadGenError) -> GeneratorMeeting {
@@ -44,7 +44,7 @@ struct GeneratorMeetingPoint: Hashable, Sendable {
                 try await withStrataClient(endpoints) { try await wait($0, place: place) }
             }
         } catch {
-            // Those in time may still be looking.
+            // A late generator must not clear the keys: the others may still be polling them.
             if !isLate {
                 try? Blocking.run { try await withStrataClient(endpoints) { try await Self.clear(name, $0) } }
             }
@@ -79,14 +79,14 @@ struct GeneratorMeetingPoint: Hashable, Sendable {
 
     // MARK: keys
 
-    /// How many have come.
+    /// The key that counts arrivals.
     private static func countKey(_ name: String) -> [UInt8] { Array("loadgen-meeting-\(name)".utf8) }
-    /// What the first one calls the meeting; no name has a slash.
+    /// The key of the id that the first generator chose. Names have no slash, so it can't collide with a count key.
     private static func idKey(_ name: String) -> [UInt8] { Array("loadgen-meeting-\(name)/id".utf8) }
 
-    /// Removes what a meeting leaves in the cluster; nothing there is fine.
+    /// Deletes the meeting's keys, if they exist.
     static func clear(_ name: String, _ client: StrataClient) async throws {
-        // The count last: while it is there, nobody takes an old id for a new one.
+        // Delete the count last: while it exists, no new meeting can pick up the old id.
         for key in [idKey(name), countKey(name)] { try await client.delete(key, isIdempotent: true) }
     }
 }

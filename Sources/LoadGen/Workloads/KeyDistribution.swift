@@ -1,4 +1,4 @@
-// Which keys a load asks for: how often each place in an order of keys is chosen. Pure; a seed repeats every choice.
+// The distributions by which a load chooses keys. The same seed gives the same choices.
 import ArgumentParser
 import Base
 import Glibc
@@ -7,7 +7,7 @@ import Glibc
 enum KeyDistribution: Hashable, Sendable {
     /// Every key as often as the others.
     case uniform
-    /// Few keys take most operations, and lie anywhere; `skew` above 0 and below 1, 0.99 in YCSB.
+    /// A few scattered keys get most operations. `skew` is above 0 and below 1; YCSB uses 0.99.
     case zipf(skew: Double)
     /// As zipf, but the keys that were written last are the popular ones.
     case latest(skew: Double)
@@ -15,7 +15,7 @@ enum KeyDistribution: Hashable, Sendable {
     case hotspot(keys: Double, operations: Double)
 
     static let usualSkew = 0.99
-    /// What the option takes.
+    /// The syntax of `--distribution`.
     static let form = "uniform, zipf, zipf:0.99, latest, latest:0.99 or hotspot:20/80 (percent of keys / of operations)"
 
     /// Nil for anything but ``form``.
@@ -48,10 +48,10 @@ enum KeyDistribution: Hashable, Sendable {
     }
 }
 
-/// Draws places in an order of keys, the oldest first.
+/// Draws indices into a list of keys that is ordered oldest first.
 struct KeyChooser: Sendable {
     /// The constants of Gray et al., "Quickly generating billion-record synthetic databases" (SIGMOD 1994), which YCSB
-    /// uses too: one power for each number.
+    /// uses too. Each draw takes constant time.
     private struct Zipf: Sendable {
         let count: Double
         let zeta: Double
@@ -68,7 +68,7 @@ struct KeyChooser: Sendable {
             eta = count > 2 ? (1 - pow(2 / Double(count), 1 - skew)) / (1 - firstTwo / zeta) : 1
         }
 
-        /// From 0, the most popular.
+        /// Draws a rank; 0 is the most popular.
         func rank(_ random: inout SeededRandom) -> Int {
             let share = Double(random.next() >> 11) / 0x1p53
             if share * zeta < 1 { return 0 }
@@ -80,10 +80,10 @@ struct KeyChooser: Sendable {
     private let distribution: KeyDistribution
     private let count: Int
     private let zipf: Zipf?
-    /// Has no factor in common with `count`, so that ranks times it reach every place once.
+    /// Coprime to `count`, so that `rank * stride % count` is a permutation.
     private let stride: Int
 
-    /// - Parameter count: keys at the beginning, at least 1. More may come: only `latest` prefers them.
+    /// - Parameter count: the initial number of keys, at least 1. Only `latest` prefers keys that are added later.
     /// - Complexity: O(count) for a skewed distribution.
     init(_ distribution: KeyDistribution, count: Int) {
         precondition(count > 0, "a choice needs something to choose from")
@@ -98,8 +98,8 @@ struct KeyChooser: Sendable {
         self.stride = stride
     }
 
-    /// - Parameter present: keys that there are now; at least as many as at the beginning.
-    /// - Returns: a place below `present`.
+    /// - Parameter present: the current number of keys, at least the initial number.
+    /// - Returns: an index below `present`.
     func next(_ random: inout SeededRandom, present: Int) -> Int {
         switch distribution {
         case .uniform: return random.below(present)

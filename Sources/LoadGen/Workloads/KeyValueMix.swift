@@ -14,7 +14,7 @@ struct KeyValueMix: Hashable, Sendable {
     /// Reads a key and then writes it: one operation.
     var modify = 0
 
-    /// What the option takes.
+    /// The syntax of `--mix`.
     static let form = "read=80,update=10,insert=5,modify=5, which make 100"
 
     init(read: Int = 0, update: Int = 0, insert: Int = 0, modify: Int = 0) {
@@ -51,11 +51,11 @@ struct KeyValueMix: Hashable, Sendable {
 struct MixedClients: ClosedLoopWorkload {
     private struct Operation {
         var key: UInt32 = 0
-        /// What is written; 0 while nothing is.
+        /// The version being written; 0 for a read or an idle client.
         var version: UInt32 = 0
         /// The oldest version of the key that was under way when this one began.
         var oldest: UInt32 = 0
-        /// What had been promised of the key when its read began.
+        /// The key's acknowledged version when the read began.
         var promised: UInt32 = 0
         var isUnderWay = false
         /// A write follows the read.
@@ -70,14 +70,14 @@ struct MixedClients: ClosedLoopWorkload {
     private var random: SeededRandom
     private var operations: [Operation]
     private let clients: Range<Int>
-    /// Those behind it are for inserts.
+    /// The end of the preloaded keys. Later keys are for inserts.
     private let loadedEnd: UInt32
     private var nextKey: UInt32
     private var mix: (shares: KeyValueMix, chooser: KeyChooser)?
 
     /// - Parameters:
-    ///   - keys: written at first.
-    ///   - room: for inserts, behind the keys.
+    ///   - keys: the keys to preload.
+    ///   - room: the number of keys after `keys` that are reserved for inserts.
     init(codec: KeyValueCodec, keys: Range<UInt32>, room: UInt32, clients: Range<Int>, seed: UInt64) {
         self.codec = codec
         self.clients = clients
@@ -88,7 +88,7 @@ struct MixedClients: ClosedLoopWorkload {
         operations = Array(repeating: Operation(), count: clients.count)
     }
 
-    /// After every key was written once.
+    /// Starts the mix. Call it after every key has been written once.
     mutating func start(_ mix: KeyValueMix, _ distribution: KeyDistribution) throws(LoadGenError) {
         guard !ledger.written.isEmpty else { throw .cluster("no write was acknowledged, so there is nothing to load") }
         self.mix = (mix, KeyChooser(distribution, count: ledger.written.count))
@@ -119,7 +119,7 @@ struct MixedClients: ClosedLoopWorkload {
         return nextKey
     }
 
-    /// - Complexity: O(clients of the thread): it looks who else writes the key.
+    /// - Complexity: O(clients of the thread), to find concurrent writes of the key.
     private mutating func write(_ slot: Int, _ key: UInt32) {
         let version = ledger.issue(key)
         var oldest = version

@@ -6,10 +6,10 @@ import Glibc
 import LabKit
 
 extension Suite {
-    /// Beside the measured part: keys are written first and everything is read back after it.
+    /// Time allowed outside the measured window, for preloading and verification.
     private static let generatorSecondsMax = 900.0
 
-    /// About the machine and the build, which this process looks at itself.
+    /// Checks of the machine and the build. This process runs them itself and drops the generators' copies.
     private static let ownChecks: Set<String> = [
         "release_build", "no_other_load", "no_steal", "no_memory_pressure", "steady_processor",
     ]
@@ -51,7 +51,7 @@ extension Suite {
                 secondsMax: Self.generatorSecondsMax + plan.warmupSeconds + plan.writeSeconds,
                 accepting: [ExitStatus.success.rawValue, ExitStatus.dataLost.rawValue])
         } catch .failed(let words) {
-            // A run that failed says why in its report, in front of a table and names of files.
+            // Take the reason from the report: the output's last line is only a table row or a file name.
             let failures = results.compactMap { results in
                 (try? Self.part(in: results)).flatMap { $0.state == .failed ? $0.failure : nil }
             }
@@ -77,7 +77,7 @@ extension Suite {
         return try StoredRuns.read("\(results)/runs/\(run)")
     }
 
-    /// The course of the run; its scenarios are those of the generators, if there were several.
+    /// Returns the run's time series. With several generators, their merged scenarios replace this process's own.
     func course(_ own: RunSeries) -> RunSeries {
         guard let merged = report.series else { return own }
         let later = Double(merged.startedMilliseconds - own.startedMilliseconds) / 1000

@@ -4,11 +4,11 @@ import Base
 import LabKit
 
 extension Suite {
-    /// For writing the keys, and for reading a topic to its end.
+    /// Time limit for preloading keys or reading a topic to its end.
     private static let preparationSecondsMax = 600.0
-    /// Operations a second of a closed loop that a run has new keys for; the ledger takes 8 bytes for each.
+    /// The rate assumed when reserving insert keys for a closed loop. Each key takes 8 bytes in the ledger.
     private static let operationsPerSecondMax = 100_000.0
-    /// Arrivals are random: so many more may come to a thread than are due on average.
+    /// Extra keys per thread, because random arrivals may exceed the average.
     private static let spareKeys = (share: 0.1, count: 1000.0)
 
     /// Measures the workload of a plan.
@@ -44,7 +44,7 @@ extension Suite {
         return live
     }
 
-    /// Adds the row and what is demanded of it.
+    /// Adds the row and its checks to the report.
     private func conclude(
         _ workload: WorkloadPlan, _ result: ScenarioResult, _ firstError: String?, _ point: RatePoint? = nil
     ) {
@@ -80,7 +80,7 @@ extension Suite {
     private func produce(_ ingest: IngestPlan, _ workload: WorkloadPlan) throws(LoadGenError) {
         let live = begin(workload, "batches of \(ingest.recordsPerBatch), acks=\(ingest.acks.rawValue)")
         let outcome = try Blocking.run { try await IngestScenario.run(ingest, live: live) }
-        // Of the others nothing was promised that a restart of all nodes would have to keep.
+        // Only acks=quorum promises that records survive a restart of all nodes.
         if ingest.acks == .quorum { self.ingest = (ingest, outcome.ledgers) }
         conclude(workload, outcome.result, outcome.firstError)
     }

@@ -1,5 +1,4 @@
-// What `LoadGen run` measures, one workload at a time, and its options. Options that a workload has no use for are
-// refused, so that nobody believes in them.
+// The workloads and options of `LoadGen run`. An option that would have no effect on the workload is rejected.
 import ArgumentParser
 import LabKit
 
@@ -13,7 +12,7 @@ enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case keysF = "kv-f"
     case put, get
 
-    /// Nil for those about topics.
+    /// Nil for topic workloads.
     var mix: KeyValueMix? {
         switch self {
         case .produce, .consume, .e2e, .backlog, .fanout: nil
@@ -34,12 +33,12 @@ enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         }
     }
 
-    /// Whether a rate is offered even if none was asked for: what a closed loop would show is the length of a queue.
+    /// Whether the workload always runs at a given rate. A closed loop would only measure queueing time.
     var needsRate: Bool { self == .e2e || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
     var reads: Bool { self == .consume || self == .backlog }
 
-    /// How it is called in results.
+    /// The workload's name in results.
     var row: String { rawValue.replacing("-", with: "_") }
 
     /// One line for people.
@@ -64,16 +63,16 @@ struct WorkloadPlan: Hashable, Sendable {
     var workload: Workload
     /// Operations due per second; nil for a closed loop.
     var rate: Double?
-    /// What the result must keep; else the exit status is 99.
+    /// Objectives for the result. Missing one gives exit status 99.
     var thresholds: [Objective] = []
     var mix = KeyValueMix()
     var distribution = KeyDistribution.uniform
-    /// Written before anything is measured.
+    /// The number of keys to preload.
     var keys = KeyValueScenario.keys
     var recordBytes = 100
     var recordsPerBatch = 100
     var acks = Acks.quorum
-    /// Of fanout, for each partition.
+    /// Readers per partition, for fanout.
     var readers = 1
     /// Processes that load the cluster together.
     var generators = 1
@@ -82,7 +81,7 @@ struct WorkloadPlan: Hashable, Sendable {
 
     static let keysMax: UInt32 = 10_000_000
     static let recordBytesMax = 1 << 20
-    /// Of records, and of what a server takes as one request.
+    /// The limit for a batch's record bytes, which a server must accept as one request.
     static let batchBytesMax = 8 << 20
     static let readersMax = 64
     /// On one machine.
@@ -143,7 +142,7 @@ struct WorkloadOptions: ParsableArguments {
 
     /// Long names that take a value, for SingleDash.
     static let valueNames = sharedNames.union(["rate", "workers", "meet"])
-    /// Those that each of several generators gets as they are.
+    /// Options that are passed unchanged to each generator.
     private static let sharedNames: Set<String> = [
         "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers",
     ]

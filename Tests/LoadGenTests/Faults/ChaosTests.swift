@@ -1,4 +1,4 @@
-// What a seed plans, how a bit is flipped and flipped back, and what terms say about elections.
+// Tests seeded fault schedules, bit flips and their reversal, and the parsing of Raft terms.
 import ArgumentParser
 import Base
 import Foundation
@@ -21,7 +21,7 @@ import Testing
         #expect(faults == Set(ChaosFault.allCases))
     }
 
-    /// Fewer faults are a part of the same plan.
+    /// Selecting some kinds of fault gives a subsequence of the full schedule.
     @Test func chosenFaultsComeInTheOrderOfTheWholePlan() {
         let chosen: Set<ChaosFault> = [.kill, .longCut, .clockBack]
         var (whole, part) = (ChaosSchedule(seed: 9), ChaosSchedule(seed: 9, faults: chosen))

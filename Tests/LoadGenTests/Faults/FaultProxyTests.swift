@@ -1,4 +1,4 @@
-// The proxy between nodes: what it forwards, holds back, delivers late and breaks.
+// Tests how the proxy between nodes forwards, blocks and delays bytes, and how it breaks connections.
 import Base
 import Glibc
 import LabKit
@@ -49,7 +49,7 @@ import Testing
             return socket
         }
 
-        /// Until the proxy has read so many bytes of node 0.
+        /// Waits until the proxy has read `bytes` bytes from node 0.
         func waitUntilRead(_ bytes: UInt64) {
             let deadline = MonotonicClock.now() + 10_000_000_000
             while proxy.bytesSent[0][1] < bytes, MonotonicClock.now() < deadline {
@@ -73,7 +73,7 @@ import Testing
             #expect(Glibc.send(socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
         }
 
-        /// What has arrived; nil when nothing does in time, empty when the stream has ended.
+        /// Returns the received text: nil on a time-out or an error, empty at the end of the stream.
         func receive(_ socket: Int32, milliseconds: Int32 = 2000) -> String? {
             guard wait(socket, milliseconds) else { return nil }
             var bytes = [UInt8](repeating: 0, count: 256)
@@ -82,7 +82,7 @@ import Testing
         }
     }
 
-    /// Long enough for a byte to pass through when nothing holds it.
+    /// Milliseconds; long enough for a byte to cross a link that is not blocked.
     private let quiet: Int32 = 60
 
     @Test func bytesPassBothWaysAndSoDoesTheEnd() throws {
@@ -118,7 +118,7 @@ import Testing
     @Test func delayedBytesArriveLaterAndInOrder() throws {
         let ends = try Ends()
         ends.proxy.change { $0[0][1].delayNanoseconds = 50_000_000 }
-        // The rule is in force when the proxy's thread has seen it; the other way shows that it has.
+        // The rule applies once the proxy's thread has seen it. A byte in the opposite direction confirms that.
         ends.send("x", from: ends.server)
         #expect(ends.receive(ends.client) == "x")
         let start = MonotonicClock.now()

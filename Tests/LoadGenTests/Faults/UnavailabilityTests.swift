@@ -1,5 +1,5 @@
-// A fault that keeps writes away for longer than its bound makes the run invalid, and says so where nobody can miss it:
-// in the verdict, in the table, in the checks and in the metrics.
+// A fault that blocks writes for longer than its bound makes the run invalid. The verdict, the table, the checks and
+// the metrics all report it.
 import Base
 import LabKit
 import Synchronization
@@ -88,7 +88,7 @@ import Testing
         #expect(metrics.contains("fault=\"kill\",target=\"leader\",statistic=\"bound\"} 1.5"))
     }
 
-    /// After the fault too, until the next one begins.
+    /// A gap after a fault counts against that fault until the next one begins.
     @Test func silenceAfterTheFaultCounts() {
         let late = result([span(.partition, .leader, 10, 11)], acknowledged(without: [20...22]))
         #expect(!passes(late))
@@ -104,7 +104,7 @@ import Testing
         #expect(!passes(result(spans, acknowledged(without: [10...23]))))
     }
 
-    /// That nodes refuse writes without space is no excuse: the bound counts from the beginning.
+    /// Nodes refuse writes when space is low, but the bound still counts from the start of the fault.
     @Test func aDiskWithoutSpaceCountsFromTheBeginning() {
         let spans = [span(.diskLow, .all, 10, 13)]
         #expect(passes(result(spans, acknowledged(without: [10...10.9]))))
@@ -152,7 +152,7 @@ import Testing
         #expect(try JSONReport.decode(text) == report)
     }
 
-    /// Of five nodes, each of three healthy followers was sent the same: it counts once.
+    /// With five nodes, the three healthy followers receive the same bytes. They count once.
     @Test func whatWasLackedCountsOnce() {
         let none = [[UInt64]](repeating: [UInt64](repeating: 0, count: 5), count: 5)
         var after = none

@@ -14,7 +14,7 @@ private final class TimedStore: Sendable {
     private let values = Mutex<[Data: Data]>([:])
 
     /// Runs one client: half a second of warm-up, then a window of one second.
-    /// - Parameter change: makes the answer that is sent from the true one.
+    /// - Parameter change: turns the correct answer into the one that is sent.
     func run<Workload: ClosedLoopWorkload>(
         _ workload: Workload, change: @escaping @Sendable (KeyAnswer) throws -> KeyAnswer = { $0 }
     ) async throws -> ClosedLoopOutcome<Workload> {

@@ -1,5 +1,5 @@
-// What `LoadGen peers` sends to other systems and makes of their answers, without any of them: the protocols from bytes
-// as the real programs write them, the load against a fake server, and the command lines of the children.
+// Tests `LoadGen peers` without the other systems: the protocols against bytes as the real programs write them, the
+// load against a fake server, and the children's command lines.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -109,7 +109,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         #expect(!isAccepted)
     }
 
-    /// Once for each connection.
+    /// Each new connection sends CONNECT once.
     @Test func natsIsGreetedBeforeTheFirstRecord() {
         var workload = RepeatedRequest([.nats("events", client: 7, [65, 66])], firstClient: 7)
         let record = "PUB events _INBOX.7 2\r\nAB\r\n"
@@ -138,7 +138,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         #expect(figures.count == 4 && figures.allSatisfy { $0 > 0 })
     }
 
-    /// A fast wrong answer is no figure.
+    /// A server that answers wrongly must not get a result, however fast it is.
     @Test func lostWritesAndErrorsFail() throws {
         let liar = try FakeRESPServer { command, _ in command[0] == "SET" ? .lose : .honest }
         defer { liar.stop() }

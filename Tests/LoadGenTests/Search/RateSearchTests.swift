@@ -5,7 +5,7 @@ import Testing
 @testable import LoadGen
 
 @Suite struct RateSearchTests {
-    /// - Parameter isSustained: of a rate, in the n-th trial.
+    /// - Parameter isSustained: says whether a rate is sustained in the n-th trial.
     private func run(from first: Double, _ isSustained: (Double, Int) -> Bool) -> (answer: Double?, trials: Int) {
         var search = RateSearch(from: first)
         for trial in 1...100 {
@@ -57,7 +57,7 @@ import Testing
 @Suite struct RateTrialTests {
     private static let second: UInt64 = 1_000_000_000
 
-    /// - Parameter service: of the n-th operation, in nanoseconds; nil when it fails after a second.
+    /// - Parameter service: the n-th operation's latency in nanoseconds; nil if it fails after a second.
     private func point(
         rate: Double = 1000, _ objective: String = "max<10s", _ service: (UInt64) -> UInt64?
     ) throws -> RatePoint {
@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test func aGrowingQueueIsSeen() throws {
-        // Each operation waits half a millisecond longer than the one before: a third too many come.
+        // Each operation waits 0.5 ms longer than the previous one, so the queue grows by a third of the offered rate.
         let point = try point { $0 * 500_000 }
         #expect(!point.isSustained)
         #expect(point.backlogPerSecond > 250 && point.backlogPerSecond < 420, "\(point.backlogPerSecond)")

@@ -1,5 +1,5 @@
-// Latency against the offered rate, which goes on where throughput rises no more, and the rate that matters. Rates that
-// could not be kept are hollow, so that nobody takes them for an answer.
+// Plots latency against the offered rate, which keeps rising after throughput saturates, and marks the sustained rate
+// or the knee. Rates that were not sustained have hollow dots, so that nobody mistakes them for a result.
 
 /// The result of a search or a sweep.
 public struct CurveFigure: Sendable {
@@ -11,12 +11,13 @@ public struct CurveFigure: Sendable {
     private let curve: RateCurve
     private let isSearch: Bool
 
-    /// - Parameter isSearch: whether only a confirmed rate is an answer.
+    /// Creates the figure. If `isSearch` is true, it marks only a confirmed rate, never the knee.
     public init(_ curve: RateCurve, isSearch: Bool) {
         self.curve = curve
         self.isSearch = isSearch
     }
 
+    /// The rendered figure.
     public var drawing: Drawing {
         var drawing = Drawing(width: 480, height: 224, label: "latency against throughput of \(curve.workload)")
         let points = curve.points.sorted { $0.offeredPerSecond < $1.offeredPerSecond }
@@ -58,7 +59,7 @@ public struct CurveFigure: Sendable {
         return drawing
     }
 
-    /// The rate that was looked for, as a line.
+    /// Marks the sustained rate or the knee with a vertical line.
     private func answer(_ across: Scale, _ drawing: inout Drawing) {
         guard let point = curve.answer(isSearch: isSearch) else {
             if isSearch { drawing.text("strong", "not confirmed", (Self.right, Self.top - 6), .end) }

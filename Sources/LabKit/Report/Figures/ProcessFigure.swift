@@ -9,11 +9,12 @@ public struct ProcessFigure: Sendable {
 
     private let series: RunSeries
 
+    /// Creates the figure for up to six processes of a run.
     public init(_ series: RunSeries) {
         self.series = series
     }
 
-    /// With a gap where the process was gone.
+    /// Inserts nil where the process was not running, which leaves a gap in the curve.
     private static func unbroken(_ points: [ProcessSeries.Point]) -> [ProcessSeries.Point?] {
         let steps = zip(points, points.dropFirst()).map { $1.atSeconds - $0.atSeconds }
         let usual = Sample(steps).median ?? 1
@@ -25,6 +26,7 @@ public struct ProcessFigure: Sendable {
         return all
     }
 
+    /// The rendered figure.
     public var drawing: Drawing {
         var drawing = Drawing(
             width: Self.width, height: 258, label: "processor time and memory of each process over time")

@@ -2,14 +2,20 @@
 
 /// A figure of named rows over one horizontal axis.
 public struct RowFigure: Sendable {
+    /// A named row of bars and dots.
     public struct Row: Sendable {
+        /// A horizontal bar between two values.
         public struct Bar: Sendable {
+            /// The bar's CSS classes.
             public var style: String
+            /// The value at which the bar starts.
             public var from: Double
+            /// The value at which the bar ends.
             public var to: Double
-            /// Shown when a pointer rests on it.
+            /// The bar's tooltip.
             public var title: String
 
+            /// Creates a bar.
             public init(_ style: String, from: Double, to: Double, title: String) {
                 self.style = style
                 self.from = from
@@ -18,11 +24,16 @@ public struct RowFigure: Sendable {
             }
         }
 
+        /// A dot at one value.
         public struct Dot: Sendable {
+            /// The dot's CSS classes.
             public var style: String
+            /// The dot's value on the axis.
             public var at: Double
+            /// The dot's tooltip.
             public var title: String
 
+            /// Creates a dot.
             public init(_ style: String, at: Double, title: String) {
                 self.style = style
                 self.at = at
@@ -30,10 +41,14 @@ public struct RowFigure: Sendable {
             }
         }
 
+        /// The label to the left of the row.
         public var name: String
+        /// The bars, in drawing order.
         public var bars: [Bar] = []
+        /// The dots, drawn over the bars.
         public var dots: [Dot] = []
 
+        /// Creates a row.
         public init(_ name: String, bars: [Bar] = [], dots: [Dot] = []) {
             self.name = name
             self.bars = bars
@@ -43,21 +58,26 @@ public struct RowFigure: Sendable {
         fileprivate var values: [Double] { bars.flatMap { [$0.from, $0.to] } + dots.map(\.at) }
     }
 
+    /// The description for screen readers.
     public var label: String
+    /// Whether the axis is linear or logarithmic.
     public var kind: Scale.Kind
+    /// The format of the tick labels.
     public var unit: Scale.Unit
     /// What the styles mean, in the order of the legend.
     public var legend: [(style: String, name: String)]
+    /// The rows, from top to bottom.
     public var rows: [Row]
 
     private static let width = 480.0
     private static let right = 456.0
     private static let rowHeight = 17.0
-    /// More rows than this share the height of so many, and have no names.
+    /// With more rows, the figure grows no taller and omits the names.
     private static let namedRowsMax = 20
     private static let top = 24.0
     private static let labelWidth = 44.0
 
+    /// Creates a figure whose axis covers the values of all rows.
     public init(
         _ label: String, _ kind: Scale.Kind, _ unit: Scale.Unit, legend: [(style: String, name: String)], rows: [Row]
     ) {
@@ -68,6 +88,7 @@ public struct RowFigure: Sendable {
         self.rows = rows
     }
 
+    /// The rendered figure.
     public var drawing: Drawing {
         let isNamed = rows.count <= Self.namedRowsMax
         let rowHeight = isNamed ? Self.rowHeight : Self.rowHeight * Double(Self.namedRowsMax) / Double(rows.count)

@@ -2,15 +2,17 @@
 
 /// A drawing of a run.
 public struct RunFigure: Sendable {
-    /// Safe as a file name.
+    /// A name that is safe to use as a file name.
     public var name: String
+    /// The rendered figure.
     public var drawing: Drawing
+    /// Plain text that explains how to read the figure.
     public var caption: String
 }
 
-/// What of a run can be drawn; runs of before have no series, so they have fewer figures.
+/// Draws the figures of a run. Runs of older versions have no series, so they have fewer figures.
 public enum RunFigures {
-    /// Strips of a failover: of more trials every second, third, …, and the slowest.
+    /// The maximum number of failover strips. With more trials, every n-th is shown, including the slowest.
     private static let stripsMax = 120
 
     /// The percentiles of every scenario that has latencies, on one axis.
@@ -100,8 +102,7 @@ public enum RunFigures {
         trial.firstSuccessSeconds ?? trial.gapSeconds
     }
 
-    /// One for each scenario that has a series.
-    /// - Parameter ranges: of the axes by scenario; its own where there is none.
+    /// Draws each scenario that has a series. `ranges` overrides the axis ranges, by scenario name.
     public static func scenarios(
         _ report: RunReport, ranges: [String: ScenarioFigure.Range] = [:]
     ) -> [RunFigure] {
@@ -109,7 +110,7 @@ public enum RunFigures {
         var names: [String: Int] = [:]
         return series.scenarios.compactMap { scenario in
             let title = report.facts(of: scenario).title
-            // What gave no result is of interest only where a run broke off.
+            // A scenario without a result is shown only if the run ended early.
             guard !scenario.points.isEmpty, title != nil || report.state != .complete else { return nil }
             let times = names[scenario.scenario, default: 0] + 1
             names[scenario.scenario] = times
@@ -129,7 +130,7 @@ public enum RunFigures {
                 + "\(report.environment.vcpus) processors unless the cluster runs elsewhere.")
     }
 
-    /// All of them, in the order of the page.
+    /// Returns all figures, in page order.
     public static func all(_ report: RunReport) -> [RunFigure] {
         [latencies(report), curve(report), failover(report)].compactMap(\.self) + scenarios(report)
             + [processes(report)].compactMap(\.self)

@@ -1,16 +1,17 @@
-// One scenario over time: above what got done, below how long it took, as a heat map of all latencies with the
-// percentiles drawn over it; bands where a fault was on. Percentiles come from merged histograms only.
+// One scenario over time. The upper panel shows throughput, the lower one a latency heat map with percentile lines.
+// Bands mark faults. Percentiles come from merged histograms only.
 internal import Foundation
 
 /// Throughput and latency of one scenario, second by second.
 public struct ScenarioFigure: Sendable {
     /// The ends of both vertical axes, so that the figures of two runs can stand side by side.
     public struct Range: Hashable, Sendable {
+        /// The highest throughput to show, in operations per second.
         public var perSecond: Double
-        /// Nanoseconds; nil without latencies.
+        /// The latency range in nanoseconds; nil without latencies.
         public var latency: ClosedRange<UInt64>?
 
-        /// One that holds both.
+        /// Returns the smallest range that contains both ranges.
         public func union(_ other: Range) -> Range {
             let ranges = [latency, other.latency].compactMap(\.self)
             let low = ranges.map(\.lowerBound).min()
@@ -21,7 +22,7 @@ public struct ScenarioFigure: Sendable {
         }
     }
 
-    /// Columns of the heat map: of a longer series, neighbours become one.
+    /// The maximum number of heat map columns. A longer series has its neighbouring points merged.
     private static let columnsMax = 120
     private static let rowsPerDecade = 8.0
     private static let width = 480.0
@@ -35,7 +36,7 @@ public struct ScenarioFigure: Sendable {
     private let begin: Double
     private let end: Double
 
-    /// - Parameter faults: of the whole run; those at other times are left out.
+    /// Creates the figure. Faults outside the scenario's time are ignored.
     public init(_ series: ScenarioSeries, faults: [FaultBand] = []) {
         self.series = series
         var points = series.points
@@ -51,6 +52,7 @@ public struct ScenarioFigure: Sendable {
         self.faults = faults.filter { $0.untilSeconds > begin && $0.fromSeconds < end }
     }
 
+    /// The axis ranges that fit this scenario.
     public var range: Range {
         let known = latencies.compactMap(\.self).filter { $0.count > 0 }
         let low = known.map { $0.value(at: 0.001) }.min()
@@ -60,7 +62,7 @@ public struct ScenarioFigure: Sendable {
             latency: low.flatMap { low in high.map { min(low, $0)...$0 } })
     }
 
-    /// - Parameter range: of the axes; nil for the scenario's own.
+    /// Draws the figure with the given axis ranges, or with the scenario's own if `range` is nil.
     public func drawing(_ range: Range? = nil) -> Drawing {
         let range = range ?? self.range
         var drawing = Drawing(
@@ -125,7 +127,7 @@ public struct ScenarioFigure: Sendable {
         drawing.text("strong", title, (Self.left, scale.to - 6))
     }
 
-    /// Shares of each interval: a quiet second shows its distribution as well as a busy one.
+    /// Shades each cell by its share of the interval, so a quiet second shows its distribution as well as a busy one.
     private func heat(_ time: Scale, _ scale: Scale, _ drawing: inout Drawing) {
         let rows = max(1, Int((log10(scale.high / scale.low) * Self.rowsPerDecade).rounded(.up)))
         let height = (scale.from - scale.to) / Double(rows)

@@ -7,15 +7,18 @@ public struct TrendFigure: Sendable {
     private static let right = 470.0
     private static let configurationsMax = 6
 
+    /// The value of one run.
     public struct Dot: Sendable {
         /// Runs of one configuration share a line.
         public var configuration: String
+        /// The measured value.
         public var value: Double
-        /// Shown when a pointer rests on it.
+        /// The dot's tooltip.
         public var title: String
-        /// The first of a new level; has a ring around it.
+        /// Whether the run is the first at a new level. Its dot then has a ring.
         public var isChange: Bool
 
+        /// Creates the dot of one run.
         public init(configuration: String, value: Double, title: String, isChange: Bool = false) {
             self.configuration = configuration
             self.value = value
@@ -29,6 +32,7 @@ public struct TrendFigure: Sendable {
     /// One for each run, nil where it did not measure this.
     private let dots: [Dot?]
 
+    /// Creates a figure from one dot per run, oldest first. Nil stands for a run without the measure.
     public init(_ label: String, _ unit: Scale.Unit, _ dots: [Dot?]) {
         self.label = label
         self.unit = unit
@@ -41,6 +45,7 @@ public struct TrendFigure: Sendable {
         return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.configurationsMax).map(\.key)
     }
 
+    /// The rendered figure.
     public var drawing: Drawing {
         var drawing = Drawing(width: 480, height: 130, label: label)
         let scale = Scale.fromZero(to: dots.compactMap { $0?.value }.max() ?? 1, from: 116, to: 20)

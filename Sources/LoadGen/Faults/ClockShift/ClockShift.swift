@@ -1,6 +1,5 @@
-// A false wall clock for one process: the operating system has one clock for all, so a library that is preloaded moves
-// it for the process alone (`clock-shift.c`, carried in this binary and compiled where it is needed). Never touches the
-// machine's own clock.
+// Shifts the wall clock of one process with a preloaded library. Its source, `clock-shift.c`, is embedded in this
+// binary and compiled on demand. The machine's clock is never changed.
 import Foundation
 import Glibc
 import LabKit
@@ -13,7 +12,7 @@ struct ClockShift {
     /// Whether there is a C compiler.
     static var isPossible: Bool { CommandCapture.run(["cc", "--version"])?.status == 0 }
 
-    /// Compiles the library into `folder`, once for all processes of it, and starts with the true time.
+    /// Compiles the library into `folder` unless it is already there. The initial shift is zero.
     /// - Parameter name: of the process; names its file.
     init(folder: String, name: String) throws(LoadGenError) {
         libraryPath = folder + "/libclockshift.so"
@@ -42,14 +41,14 @@ struct ClockShift {
     /// What the process must be started with.
     var environment: [String: String] { ["LD_PRELOAD": libraryPath, "CLOCK_SHIFT_FILE": shiftPath] }
 
-    /// The same as words before a command line.
+    /// A command-line prefix that sets `environment`.
     var entry: [String] { ["/usr/bin/env"] + environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" } }
 
-    /// Lets the process's wall clock run this far ahead of the true one, or behind; at once.
+    /// Sets the offset from the true time, with immediate effect. A negative offset sets the clock back.
     func set(seconds: Double) throws(LoadGenError) {
         var nanoseconds = Int64(seconds * 1e9)
         let descriptor = open(shiftPath, O_WRONLY | O_CLOEXEC)
-        // In place: the process has this very file in its memory.
+        // Write in place: the process has mapped this file.
         let count = descriptor < 0 ? -1 : pwrite(descriptor, &nanoseconds, MemoryLayout<Int64>.size, 0)
         if descriptor >= 0 { close(descriptor) }
         guard count == MemoryLayout<Int64>.size else {

@@ -1,7 +1,7 @@
-// A wall clock that can be set, for one process and without root: preload this library, and CLOCK_REALTIME runs by as many
-// nanoseconds ahead or behind as the file named by CLOCK_SHIFT_FILE says (one signed 64-bit number, in the machine's order).
-// The file is mapped, so a change of it counts at once. Waits that end at a time of that clock end by the shifted one, also
-// when it is set while they wait. Every other clock, and every wait that counts on one, is left alone.
+// A preloaded library that shifts CLOCK_REALTIME for one process, without root. The file named by CLOCK_SHIFT_FILE
+// holds the offset in nanoseconds (one signed 64-bit number, native byte order). The file is mapped, so changes apply
+// at once. Waits with a wall-clock deadline follow the shifted clock, even if it changes during the wait. Other clocks
+// and their waits are unaffected.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -98,7 +98,7 @@ int timespec_get(struct timespec *time, int base) {
     return base;
 }
 
-// The next moment of the real clock at which to look again, and whether the shifted deadline lies at or before it.
+// Returns the real time of the next check. Sets `is_last` if that time is the shifted deadline.
 static struct timespec next_look(const struct timespec *deadline, int *is_last) {
     int64_t now = real_now();
     int64_t end = count(deadline) - offset();
@@ -186,8 +186,8 @@ int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time, str
     return 0;
 }
 
-// A timer of the wall clock that is set to a moment is moved by the shift of the time at which it is set; that it would ring
-// later or earlier when the clock is set again meanwhile is not imitated.
+// One bit per descriptor that is a wall-clock timer. An absolute timer uses the offset at the time it is armed; later
+// changes of the offset don't move it.
 static unsigned char wall_timers[65536 / 8];
 
 int timerfd_create(int clock, int flags) {
