@@ -45,9 +45,9 @@ extension StrataClient {
         let copied: Strata_V1_GroupCopy?
         do {
             copied = try await client.copyGroup(.with { $0.group = group }, options: streamOptions) { response in
-                for try await piece in response.messages {
-                    if piece.hasSummary { return piece.summary }
-                    try await write(piece.file, [UInt8](piece.data))
+                for try await chunk in response.messages {
+                    if chunk.hasSummary { return chunk.summary }
+                    try await write(chunk.file, [UInt8](chunk.data))
                 }
                 return nil
             }

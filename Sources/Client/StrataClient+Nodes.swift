@@ -30,7 +30,7 @@ public struct NodeDetails: Hashable, Sendable {
     /// The host:port of each open listener, by names such as `grpc`, `http` and `resp`.
     public var listeners: [String: String] = [:]
     /// The value of each option, such as `backend` and `durability`.
-    public var switches: [String: String] = [:]
+    public var runtimeOptions: [String: String] = [:]
     /// Whether the node leads the key-value group.
     public var leadsKeys: Bool
 
@@ -80,7 +80,7 @@ extension StrataClient {
             version: response.version, groups: Dictionary(groups) { $1 }, timeMilliseconds: response.timeMs,
             commit: response.commit, leadsKeys: response.leadsKeys)
         details.listeners = response.listeners
-        details.switches = response.switches
+        details.runtimeOptions = response.switches
         return details
     }
 }

@@ -13,11 +13,11 @@ struct NodeStack {
         configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, member: Member,
         fileSystem: any FileSystem, certificates: NodeCertificates? = nil, tracer: TraceFile? = nil, logger: Logger
     ) async throws {
-        let switches = configuration.switches
+        let runtimeOptions = configuration.runtimeOptions
         let connections = ConnectionGate(
             certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits)
         let metrics = NodeMetrics(
-            switches: switches, connections: connections, exposure: configuration.exposure, tracer: tracer,
+            runtimeOptions: runtimeOptions, connections: connections, exposure: configuration.exposure, tracer: tracer,
             logger: logger)
         let directory = PeerDirectory(
             member: member, expected: configuration.peers.count + 1, isJoining: configuration.isJoining,
@@ -31,7 +31,7 @@ struct NodeStack {
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
         var listeners: [any Service] = []
-        if switches.transport == .tcp,
+        if runtimeOptions.transport == .tcp,
             !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1
         {
             let listener = try await TCPPeerListener(
@@ -43,14 +43,14 @@ struct NodeStack {
             listeners.append(listener)
         }
         let transport = PeerNetwork(
-            kind: switches.transport, directory: directory, inbox: runtime.inbox, group: group, logger: logger
+            kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox, group: group, logger: logger
         ) { reason in
             fatal.fail(.refused(reason))
         }
         var services: [any Service] = [
             NodeService(
                 configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
-                transport: transport, gate: gate, fileSystem: fileSystem, switches: switches, fatal: fatal,
+                transport: transport, gate: gate, fileSystem: fileSystem, runtimeOptions: runtimeOptions, fatal: fatal,
                 logger: logger),
             try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, authenticator, logger),
         ]

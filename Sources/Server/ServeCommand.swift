@@ -31,15 +31,15 @@ struct ServeCommand: AsyncParsableCommand {
         let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
         if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
         let descriptors = DescriptorLimit.raise()
-        let backend = IOBackend(configuration.switches.io)
+        let backend = IOBackend(configuration.runtimeOptions.io)
         let seed = UInt64.random(in: 0...UInt64.max)
         var fileSystem = backend.fileSystem
         for fault in configuration.faults {
             fileSystem = fault.wrap(fileSystem, folder: configuration.data, seed: seed)
         }
-        configuration.switches.io = backend.kind
+        configuration.runtimeOptions.io = backend.kind
         if !configuration.faults.isEmpty {
-            configuration.switches.fault = configuration.faults.map { "\($0)" }.joined(separator: ",")
+            configuration.runtimeOptions.fault = configuration.faults.map { "\($0)" }.joined(separator: ",")
         }
         let ballast = DiskBallast(folder: configuration.data, fileSystem: fileSystem)
         let released = ballast.release()

@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    @Test func recordsGatherWhileABatchIsUnderWay() async throws {
+    @Test func recordsLingerWhileABatchIsUnderWay() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             let client = try client(addresses)
             try await client.withProducer { producer in

@@ -44,9 +44,9 @@ extension ProcessTests {
         @Test(arguments: [
             ["--transport", "tcp"], ["--transport", "grpc", "--engine", "hashlog", "--allocator", "jemalloc"],
         ])
-        func theLeaderIsKilledAndNothingIsLost(switches: [String]) throws {
+        func theLeaderIsKilledAndNothingIsLost(serverArguments: [String]) throws {
             let cluster = try TestCluster()
-            for node in cluster.nodes { node.extraArguments = switches }
+            for node in cluster.nodes { node.extraArguments = serverArguments }
             try cluster.start()
             for number in 0..<20 { #expect(try cluster.nodes[number % 3].set("k\(number)", "v\(number)") == 200) }
             let leader = try cluster.waitForLeader()
@@ -80,9 +80,9 @@ extension ProcessTests {
         /// What was not synced is in the killed processes' memory only, so that an acknowledgement before the sync
         /// shows.
         @Test(arguments: [["--io", "posix"], ["--io", "auto", "--engine", "hashlog"]])
-        func everythingAcknowledgedSurvivesALossOfPowerEverywhere(switches: [String]) throws {
+        func everythingAcknowledgedSurvivesALossOfPowerEverywhere(serverArguments: [String]) throws {
             let cluster = try TestCluster()
-            for node in cluster.nodes { node.extraArguments = ["--fault", "power-loss"] + switches }
+            for node in cluster.nodes { node.extraArguments = ["--fault", "power-loss"] + serverArguments }
             try cluster.start()
             let endpoint = "--endpoint :\(cluster.nodes[0].grpc)"
             let folder = cluster.folder.path

@@ -9,9 +9,9 @@ extension ProcessTests {
         @Test(arguments: [
             ["--transport", "tcp"], ["--transport", "grpc", "--engine", "hashlog"],
         ])
-        func aNodeThatWasAwayTooLongComesBackBySnapshot(switches: [String]) throws {
+        func aNodeThatWasAwayTooLongComesBackBySnapshot(serverArguments: [String]) throws {
             let cluster = try TestCluster()
-            for node in cluster.nodes { node.extraArguments = switches + ["--log-retained", "65536"] }
+            for node in cluster.nodes { node.extraArguments = serverArguments + ["--log-retained", "65536"] }
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let away = try #require(cluster.nodes.first { $0 !== leader })
@@ -32,7 +32,9 @@ extension ProcessTests {
             for number in 0..<30 { #expect(try away.get("k\(number)") == "\(number)\(value)") }
             // One that reads, two that write, one that hashes, and over TCP two that send and two that receive; no
             // thread that serves clients.
-            for node in cluster.nodes { #expect(try Self.niceThreads(of: node) <= (switches[1] == "tcp" ? 8 : 4)) }
+            for node in cluster.nodes {
+                #expect(try Self.niceThreads(of: node) <= (serverArguments[1] == "tcp" ? 8 : 4))
+            }
             try eventually("the leader knows") { try Self.metric("strata_snapshots_sent_total", of: leader) == 1 }
             try away.kill()
             try away.start()

@@ -31,7 +31,7 @@ import Testing
         #expect(batch.byteCount == writer.bytes.count)
         let taken = batch.take()
         #expect(taken.joined == writer.bytes && taken.byteCount == writer.bytes.count)
-        #expect(batch.isEmpty && taken.pieces.count > 3)
+        #expect(batch.isEmpty && taken.chunks.count > 3)
         #expect(PeerCodec.decode(taken.joined)?.count == 6)
     }
 

@@ -65,11 +65,11 @@ import Testing
 
     @Test func aSignOfLifeIsReadWhenTheHostWakesAnyway() {
         let (own, peer) = (NodeID(1), NodeID(2))
-        var beat = ByteWriter()
-        PeerCodec.encodeHeartbeat(into: &beat)
-        #expect(!HostEvent.received(from: peer, messages: beat.bytes).rousesHost)
+        var heartbeat = ByteWriter()
+        PeerCodec.encodeHeartbeat(into: &heartbeat)
+        #expect(!HostEvent.received(from: peer, messages: heartbeat.bytes).rousesHost)
         // Its time is measured.
-        var echo = beat
+        var echo = heartbeat
         PeerCodec.encode(Echo(time: 1, isAnswer: false, lacksRoom: false), from: peer, to: own, into: &echo)
         #expect(HostEvent.received(from: peer, messages: echo.bytes).rousesHost)
         #expect(HostEvent.received(from: peer, messages: [1, 2, 3]).rousesHost)

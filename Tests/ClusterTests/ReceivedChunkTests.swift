@@ -71,7 +71,7 @@ import Testing
 
     /// Chunks and batches of one file, mixed.
     @Test(arguments: [4096, 65_536, 100_000])
-    func filesAreGatheredFromBoth(size: Int) throws {
+    func filesAreAssembledFromBoth(size: Int) throws {
         let disk = SimulatedFileSystem(seed: 1)
         let manifest = SnapshotManifest(
             format: "lsm", checkpoint: 1, point: SnapshotPoint(index: 70, term: 3),

@@ -45,9 +45,9 @@ import Testing
             work(1, 2, logs[1], entries: 2...2),
         ])
         #expect(turn.batches.map { $0.map { $0.map(\.sequence) } } == [[[1, 2], [1, 2], [1]], [[3]]])
-        for wave in turn.batches {
-            let receipts = StorageTurn.performTogether(wave)
-            #expect(receipts.map(\.sequence) == wave.map { $0[$0.count - 1].sequence })
+        for batch in turn.batches {
+            let receipts = StorageTurn.performTogether(batch)
+            #expect(receipts.map(\.sequence) == batch.map { $0[$0.count - 1].sequence })
             #expect(receipts.allSatisfy { $0.failure == nil })
         }
         #expect(logs.map { $0.0.lastIndex } == [2, 2, 4])

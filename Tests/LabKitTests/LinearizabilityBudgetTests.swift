@@ -85,10 +85,10 @@ private func writtenAndRead(_ values: UInt64, key: String) -> [KeyOperation] {
         #expect(key(checker.check(writes + [swap])) == "a", "nobody wrote what it found")
         let failed = operation(.compareAndSet(from: 1, to: 50, succeeded: false), 0, 20)
         #expect(key(checker.check(writes + [failed, operation(.read(50), 50, 51)])) == "a", "it did not write")
-        let pieces = [
-            operation(.append(1, answer: .count(1)), 0, 1), operation(.readPieces([1, 7]), 2, 3),
+        let chunks = [
+            operation(.append(1, answer: .count(1)), 0, 1), operation(.readChunks([1, 7]), 2, 3),
         ]
-        #expect(key(checker.check(pieces)) == "a", "nobody appended 7")
+        #expect(key(checker.check(chunks)) == "a", "nobody appended 7")
     }
 
     @Test func whatWasNotAppliedNeverTakesEffect() {

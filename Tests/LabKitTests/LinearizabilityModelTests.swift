@@ -46,17 +46,17 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         case (0, 1): action = .write(value)
         case (0, 2):
             let isRight = random.below(2) == 0
-            let from = isRight ? state.pieces.first ?? 0 : 999_999
+            let from = isRight ? state.chunks.first ?? 0 : 999_999
             action = .compareAndSet(from: from, to: value, succeeded: isRight)
-        case (0, _): action = .read(state.pieces.first ?? 0)
+        case (0, _): action = .read(state.chunks.first ?? 0)
         case (1, 3): action = .readNumber(state == .absent ? nil : state.counter)
         case (1, _):
             let amount = Int64(random.below(7)) - 3
             action = .increment(by: amount, result: (state.counter ?? 0) + amount)
-        case (_, 3): action = .readPieces(state.pieces)
+        case (_, 3): action = .readChunks(state.chunks)
         case (_, let choice):
-            let pieces = state.pieces + [value]
-            action = .append(value, answer: choice == 1 ? .count(pieces.count) : .whole(pieces))
+            let chunks = state.chunks + [value]
+            action = .append(value, answer: choice == 1 ? .count(chunks.count) : .whole(chunks))
         }
         let moment = value * 10
         let start = moment - min(moment, UInt64(random.below(stretch)))
@@ -113,19 +113,19 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
     }
 
     @Test func appendsAnswerWhatIsThere() {
-        func append(_ piece: UInt64, _ answer: KeyOperation.AppendAnswer, _ start: UInt64, _ end: UInt64?)
+        func append(_ chunk: UInt64, _ answer: KeyOperation.AppendAnswer, _ start: UInt64, _ end: UInt64?)
             -> KeyOperation
         {
-            operation(.append(piece, answer: answer), start, end)
+            operation(.append(chunk, answer: answer), start, end)
         }
         #expect(checker.check([append(1, .count(2), 0, 9), append(2, .count(1), 0, 9)]) == .linearizable)
         #expect(isViolated([append(1, .count(1), 0, 9), append(2, .count(1), 0, 9)]), "a lost append")
         #expect(checker.check([append(1, .whole([2, 1]), 0, 9), append(2, .whole([2]), 0, 9)]) == .linearizable)
         #expect(isViolated([append(1, .whole([2, 1]), 0, 9), append(2, .whole([1, 2]), 0, 9)]))
-        let twice = [append(1, .count(1), 0, nil), operation(.readPieces([1, 1]), 5, 6)]
+        let twice = [append(1, .count(1), 0, nil), operation(.readChunks([1, 1]), 5, 6)]
         #expect(isViolated(twice), "applied twice")
         let behind = [operation(.write(7), 0, 1), append(8, .count(2), 2, 3)]
-        #expect(checker.check(behind + [operation(.readPieces([7, 8]), 4, 5)]) == .linearizable)
+        #expect(checker.check(behind + [operation(.readChunks([7, 8]), 4, 5)]) == .linearizable)
         #expect(checker.check([append(8, .count(1), 0, 1), operation(.read(8), 2, 3)]) == .linearizable)
     }
 
@@ -165,18 +165,18 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
     private static func answered(_ call: KeyOperation, from state: KeyState) -> KeyOperation {
         var call = call
         switch call.action {
-        case .read: call.action = .read(state.pieces.first ?? 0)
+        case .read: call.action = .read(state.chunks.first ?? 0)
         case .readNumber: call.action = .readNumber(state == .absent ? nil : state.counter)
-        case .readPieces: call.action = .readPieces(state.pieces)
+        case .readChunks: call.action = .readChunks(state.chunks)
         case .delete: call.action = .delete(existed: state != .absent)
         case .compareAndSet(let from, let to, _):
             call.action = .compareAndSet(from: from, to: to, succeeded: state == KeyState(value: from))
         case .increment(let amount, _):
             call.action = .increment(by: amount, result: (state.counter ?? 0) + amount)
-        case .append(let piece, .count):
-            call.action = .append(piece, answer: .count(state.pieces.count + 1))
-        case .append(let piece, .whole):
-            call.action = .append(piece, answer: .whole(state.pieces + [piece]))
+        case .append(let chunk, .count):
+            call.action = .append(chunk, answer: .count(state.chunks.count + 1))
+        case .append(let chunk, .whole):
+            call.action = .append(chunk, answer: .whole(state.chunks + [chunk]))
         case .write: break
         }
         return call
@@ -186,13 +186,13 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         switch action {
         case .read(let value): .read(value + 1)
         case .readNumber(let value): .readNumber(value.map { $0 + 1 } ?? 0)
-        case .readPieces(let pieces): .readPieces(pieces.isEmpty ? [1] : Array(pieces.dropLast()))
+        case .readChunks(let chunks): .readChunks(chunks.isEmpty ? [1] : Array(chunks.dropLast()))
         case .delete(let existed): .delete(existed: !existed)
         case .compareAndSet(let from, let to, let succeeded):
             .compareAndSet(from: from, to: to, succeeded: !succeeded)
         case .increment(let amount, let result): .increment(by: amount, result: result + 1)
-        case .append(let piece, .count(let count)): .append(piece, answer: .count(count + 1))
-        case .append(let piece, .whole(let whole)): .append(piece, answer: .whole(whole + [piece]))
+        case .append(let chunk, .count(let count)): .append(chunk, answer: .count(count + 1))
+        case .append(let chunk, .whole(let whole)): .append(chunk, answer: .whole(whole + [chunk]))
         case .write: nil
         }
     }
@@ -227,7 +227,7 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         case 5: action = .delete(existed: flag)
         case 6: action = .increment(by: 1, result: Int64(1 + small))
         case 7: action = .append(1 + small, answer: .count(1 + random.below(2)))
-        default: action = .readPieces(flag ? [1 + small] : [1, 1 + small])
+        default: action = .readChunks(flag ? [1 + small] : [1, 1 + small])
         }
         let start = UInt64(random.below(12))
         let choice = random.below(8)

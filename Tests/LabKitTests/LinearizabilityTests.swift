@@ -44,7 +44,7 @@ private func validHistory(seed: UInt64, count: Int) -> [KeyOperation] {
             key: key, action: action, start: start, end: isLost ? nil : moment + random.next(40))
         if !isDropped {
             let next = operation.apply(to: KeyState(value: value)) ?? KeyState(value: value)
-            values[key] = next.pieces.first ?? 0
+            values[key] = next.chunks.first ?? 0
         }
         history.append(operation)
     }

@@ -14,7 +14,7 @@ import Testing
             #expect(Set(rows.map(\.name)).count == rows.count, "\(topic)")
         }
         #expect(
-            ListCommand.rows(.switches).map(\.name).sorted() == [
+            ListCommand.rows(.options).map(\.name).sorted() == [
                 "--allocator", "--engine", "--io", "--security", "--transport",
             ])
         #expect(ListCommand.rows(.commands).contains { $0.name == "list" })

@@ -23,9 +23,9 @@ import Testing
     @Test func keysOfARunAreReadBack() throws {
         var keys = Footprint.Keys(written: 200_000)
         keys.offeredEnd += 5000
-        #expect(Footprint.Keys(keys.text(beats: 7)) == keys)
+        #expect(Footprint.Keys(keys.text(heartbeats: 7)) == keys)
         keys.meeting = "monday morning"
-        #expect(Footprint.Keys(keys.text(beats: 7)) == keys)
+        #expect(Footprint.Keys(keys.text(heartbeats: 7)) == keys)
         #expect(keys.ranges.map(\.count) == [200_000, 5000])
         #expect(Footprint.Keys().ranges.isEmpty)
         for text in ["", "1 2", "1 2 3", "1 x 16777216", "1 4294967295 16777216"] {

@@ -15,27 +15,28 @@ import Testing
         }
     }
 
-    @Test func hugePiecesStartOnAHugePage() throws {
+    @Test func hugeAllocationsStartOnAHugePage() throws {
         let source = try PageSource(.arena)
         let address = try source.allocate(bytes: 5 << 20)
         #expect(Int(bitPattern: address) % PageSource.hugePageBytes == 0)
         source.release(address, bytes: 5 << 20)
     }
 
-    @Test(arguments: AllocatorKind.allCases) func piecesAreDisjointAndEndAtTheCapacity(kind: AllocatorKind) throws {
+    @Test(arguments: AllocatorKind.allCases) func allocationsAreDisjointAndEndAtTheCapacity(kind: AllocatorKind) throws
+    {
         let arena = try Arena(capacity: 64 << 10, source: PageSource(kind))
         var end: UInt32 = 0
-        var pieces = 0
+        var allocations = 0
         while true {
-            let bytes = pieces * 37 % 200
+            let bytes = allocations * 37 % 200
             let offset = arena.allocate(bytes: bytes)
             if offset == 0 { break }
             #expect(offset >= end)
             arena.address(of: offset).initializeMemory(as: UInt8.self, repeating: 1, count: bytes)
             end = offset + UInt32((bytes + 7) / 8)
-            pieces += 1
+            allocations += 1
         }
-        #expect(pieces > 500)
+        #expect(allocations > 500)
         #expect(arena.usedBytes + arena.freeBytes == 64 << 10)
         arena.reset()
         #expect(arena.allocate(bytes: 8) != 0)

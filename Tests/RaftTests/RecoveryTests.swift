@@ -95,7 +95,7 @@ import Testing
         #expect(solo.complete().hardState == HardState(term: 7, commit: 2))
     }
 
-    @Test func aChangeIsHeldBackUntilItsCommitIsDurable() throws {
+    @Test func aChangeWaitsUntilItsCommitIsDurable() throws {
         var solo = Solo()
         solo.leadAndCommit()
         solo.step(.applied(1))

@@ -28,8 +28,8 @@ import Testing
             try withBuffer(count * 16) { buffer in
                 // Backwards, so that position and order differ.
                 var batch = (0..<count).reversed().map { (index: Int) -> FileOperation in
-                    let piece = UnsafeMutableRawBufferPointer(rebasing: buffer[index * 16..<index * 16 + 16])
-                    return FileOperation(file, .read(into: piece, at: UInt64(index * 16)))
+                    let chunk = UnsafeMutableRawBufferPointer(rebasing: buffer[index * 16..<index * 16 + 16])
+                    return FileOperation(file, .read(into: chunk, at: UInt64(index * 16)))
                 }
                 files.perform(&batch)
                 for operation in batch {
@@ -185,17 +185,17 @@ private struct DiskHistory {
         let isReading = random.below(2) == 0
         var batch: [FileOperation] = []
         for part in 0..<1 + random.below(7) {
-            let piece = UnsafeMutableRawBufferPointer(rebasing: memory[part * 600..<part * 600 + 1 + random.below(599)])
+            let chunk = UnsafeMutableRawBufferPointer(rebasing: memory[part * 600..<part * 600 + 1 + random.below(599)])
             // Parts of one batch never overlap.
             let position = UInt64(part * 600)
             let file = open[random.below(open.count)]
             batch.append(
                 isReading
-                    ? FileOperation(file, .read(into: piece, at: position))
+                    ? FileOperation(file, .read(into: chunk, at: position))
                     : FileOperation(
                         file,
                         .write(
-                            [UnsafeRawBufferPointer(piece)], at: position,
+                            [UnsafeRawBufferPointer(chunk)], at: position,
                             durability: random.below(4) == 0 ? .power : .process)))
         }
         files.perform(&batch)

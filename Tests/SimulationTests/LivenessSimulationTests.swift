@@ -45,8 +45,8 @@ import Testing
         let before = cluster.bytesSent
         cluster.world.run(for: 2 * Self.second)
         // Twenty beats a second from each of three nodes to two others, and a question a second with its answer.
-        let (beats, echoes) = (2 * 21 * 6 * 5, 3 * 6 * 2 * 80)
-        #expect(cluster.bytesSent - before <= beats + echoes, "seed \(seed): idle groups talk")
+        let (heartbeats, echoes) = (2 * 21 * 6 * 5, 3 * 6 * 2 * 80)
+        #expect(cluster.bytesSent - before <= heartbeats + echoes, "seed \(seed): idle groups talk")
         let done = Mutex(false)
         try leader(of: cluster).node?.keyValue.put(key: [1], value: [2]) { result in
             if case .success = result { done.withLock { $0 = true } }

@@ -11,7 +11,7 @@ import Testing
 @Suite struct BlockCacheTests {
     /// Memory whose every byte follows from its place, handed over to a cache or a pin.
     private static func block(_ table: UInt64, _ offset: UInt64, size: Int) -> UnsafeRawBufferPointer {
-        guard let start = try? MemoryPiece.allocate(bytes: size, from: .arena) else {
+        guard let start = try? MemoryAllocation.allocate(bytes: size, from: .arena) else {
             preconditionFailure("a test has memory for a block")
         }
         let memory = UnsafeMutableRawBufferPointer(start: start, count: size)

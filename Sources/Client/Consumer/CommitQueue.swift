@@ -25,7 +25,7 @@ final class CommitQueue: Sendable {
     private static let commitsMax = 1_000
     /// How long a call lingers if the last call carried several commits. Otherwise the first member to get its response
     /// would send its next commit alone, and all others would wait for that call.
-    private static let gathering = Duration.milliseconds(1)
+    private static let linger = Duration.milliseconds(1)
 
     /// By the server's address.
     private let lanes = Mutex<[String: Lane]>([:])
@@ -52,7 +52,7 @@ final class CommitQueue: Sendable {
     /// Calls the server until the queue is empty.
     private func send(to server: StrataClient.GroupsClient, at address: String, _ options: CallOptions) async {
         while true {
-            if lanes.withLock({ $0[address]?.hasCompany == true }) { try? await Task.sleep(for: Self.gathering) }
+            if lanes.withLock({ $0[address]?.hasCompany == true }) { try? await Task.sleep(for: Self.linger) }
             guard let items = next(address) else { return }
             var request = Strata_V1_CommitManyRequest()
             request.commits = items.map(\.request)

@@ -56,7 +56,7 @@ final class Membership: Sendable {
                 try? await commit(includesCurrent: false)
                 ownership.dropRevoked()
             }
-            await ownership.waitForReader(await beat())
+            await ownership.waitForReader(await sendHeartbeat())
         }
         _ = await committing
     }
@@ -69,7 +69,7 @@ final class Membership: Sendable {
 
     /// One heartbeat.
     /// - Returns: how long to wait before the next.
-    private func beat() async -> Duration {
+    private func sendHeartbeat() async -> Duration {
         let request = heartbeat()
         let answer: (response: Strata_V1_GroupHeartbeatResponse, sent: ContinuousClock.Instant)
         do throws(ClientError) {

@@ -34,7 +34,7 @@ struct ClassicMembership: Hashable, Sendable {
     /// When the group stops waiting: for members that join again, or for those that ask for their assignments.
     private(set) var deadline: UInt64?
     /// The latest end of the initial rebalance delay. Each new member extends `deadline`, but not beyond this time.
-    private var gatheringEnd: UInt64?
+    private var initialDelayEnd: UInt64?
     private(set) var protocolType = ""
     private(set) var protocolName = ""
     private(set) var leader: String?
@@ -70,7 +70,7 @@ struct ClassicMembership: Hashable, Sendable {
         case .empty:
             phase = .preparing
             members[member.id]?.progress = .joined
-            if limits.initialRebalanceDelayMs > 0 { gatheringEnd = join.time.after(member.rebalanceTimeoutMs) }
+            if limits.initialRebalanceDelayMs > 0 { initialDelayEnd = join.time.after(member.rebalanceTimeoutMs) }
             waitForMore(join.time, limits: limits)
             completeJoinIfAllAreHere(time: join.time)
         case .preparing:
@@ -105,8 +105,8 @@ struct ClassicMembership: Hashable, Sendable {
 
     /// A group that was empty gives others time to join after each newcomer.
     private mutating func waitForMore(_ time: UInt64, limits: GroupLimits) {
-        guard let gatheringEnd else { return }
-        deadline = min(time.after(limits.initialRebalanceDelayMs), gatheringEnd)
+        guard let initialDelayEnd else { return }
+        deadline = min(time.after(limits.initialRebalanceDelayMs), initialDelayEnd)
     }
 
     mutating func sync(_ sync: ClassicSync, limits: GroupLimits) throws(GroupError) {
@@ -176,7 +176,7 @@ struct ClassicMembership: Hashable, Sendable {
     private mutating func prepare(joined: String?, time: UInt64) {
         for id in members.keys { members[id]?.progress = id == joined ? .joined : .missing }
         phase = .preparing
-        gatheringEnd = nil
+        initialDelayEnd = nil
         deadline = time.after(longestRebalanceMs)
         completeJoinIfAllAreHere(time: time)
     }
@@ -184,14 +184,14 @@ struct ClassicMembership: Hashable, Sendable {
     private var longestRebalanceMs: UInt32 { members.values.map(\.rebalanceTimeoutMs).max() ?? 0 }
 
     private mutating func completeJoinIfAllAreHere(time: UInt64) {
-        if gatheringEnd == nil, members.values.allSatisfy({ $0.progress == .joined }) { completeJoin(time: time) }
+        if initialDelayEnd == nil, members.values.allSatisfy({ $0.progress == .joined }) { completeJoin(time: time) }
     }
 
     /// Begins a generation of those that have joined. Static members that are late stay until their sessions end.
     private mutating func completeJoin(time: UInt64) {
         members = members.filter { $0.value.progress == .joined || $0.value.instanceID != nil }
         guard !members.isEmpty else { return becomeEmpty() }
-        gatheringEnd = nil
+        initialDelayEnd = nil
         deadline = time.after(longestRebalanceMs)
         guard let first = members.values.filter({ $0.progress == .joined }).map(\.id).min() else { return }
         if leader.flatMap({ members[$0] })?.progress != .joined { leader = first }
@@ -282,21 +282,21 @@ extension ClassicMember: GroupCoded {
 extension ClassicMembership: GroupCoded {
     func write(to writer: inout ByteWriter) {
         writer.write(phase.rawValue)
-        writer.put(generation, deadline, gatheringEnd, protocolType, protocolName, leader)
+        writer.put(generation, deadline, initialDelayEnd, protocolType, protocolName, leader)
         writer.put(members.values.sorted { $0.id < $1.id })
     }
 
     init?(from reader: inout ByteReader) {
         guard let phase = reader.read(UInt8.self).flatMap({ Phase(rawValue: $0) }),
             let generation = Int32(from: &reader), let deadline = UInt64?(from: &reader),
-            let gatheringEnd = UInt64?(from: &reader), let protocolType = String(from: &reader),
+            let initialDelayEnd = UInt64?(from: &reader), let protocolType = String(from: &reader),
             let protocolName = String(from: &reader), let leader = String?(from: &reader),
             let members = [ClassicMember](from: &reader)
         else { return nil }
         self.init(generation: generation)
         self.phase = phase
         self.deadline = deadline
-        self.gatheringEnd = gatheringEnd
+        self.initialDelayEnd = initialDelayEnd
         self.protocolType = protocolType
         self.protocolName = protocolName
         self.leader = leader

@@ -89,9 +89,9 @@ struct ConsumerMembership: Hashable, Sendable {
     private mutating func store(
         _ member: ConsumerMember, insteadOf old: ConsumerMember?, _ heartbeat: GroupHeartbeat, limits: GroupLimits
     ) throws(GroupError) {
-        let isNewWish = old.map { !$0.wantsTheSame(as: member) } ?? true
+        let isNewSubscription = old.map { !$0.wantsTheSame(as: member) } ?? true
         var member = member
-        if isNewWish {
+        if isNewSubscription {
             member.shareSubscription(with: members.values)
             let bytes = members.values.reduce(member.subscriptionBytes - (old?.subscriptionBytes ?? 0)) {
                 $0 + $1.subscriptionBytes
@@ -102,14 +102,14 @@ struct ConsumerMembership: Hashable, Sendable {
         }
         let news = news(in: heartbeat.topics, limits: limits, isRead: member.subscribes)
         for layout in news { topics[layout.name] = layout }
-        for layout in heartbeat.topics where isNewWish && member.subscribes(to: layout.name) {
+        for layout in heartbeat.topics where isNewSubscription && member.subscribes(to: layout.name) {
             let wanted = min(Int(layout.partitions), limits.partitionsPerTopicMax)
             guard let known = topics[layout.name], known.partitions >= wanted else {
                 throw .limitExceeded("partitions that a group reads", max: limits.partitionsPerGroupMax)
             }
         }
         replace(old, with: member)
-        if isNewWish || !news.isEmpty { retarget() }
+        if isNewSubscription || !news.isEmpty { retarget() }
     }
 
     private func member(of heartbeat: GroupHeartbeat) throws(GroupError) -> ConsumerMember {

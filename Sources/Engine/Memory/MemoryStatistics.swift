@@ -3,7 +3,7 @@
 internal import CJemalloc
 internal import Synchronization
 
-/// The purpose of memory from ``PageSource`` or ``MemoryPiece``.
+/// The purpose of memory from ``PageSource`` or ``MemoryAllocation``.
 public enum MemoryUse: Int, CaseIterable, Sendable, Hashable {
     /// Memtables of the tree.
     case memtable

@@ -108,6 +108,6 @@ public struct PageSource: Sendable, Hashable {
     /// MALLOCX_ARENA | MALLOCX_TCACHE_NONE | MALLOCX_LG_ALIGN(12): macros that Swift can't import.
     private static let jemallocFlags = (Int32(bitPattern: jemallocArena ?? 0) + 1) << 20 | 1 << 8 | 12
 
-    /// The same arena with MALLOCX_LG_ALIGN(6), for `MemoryPiece`.
-    static let jemallocPieceFlags = (Int32(bitPattern: jemallocArena ?? 0) + 1) << 20 | 1 << 8 | 6
+    /// The same arena with MALLOCX_LG_ALIGN(6), for `MemoryAllocation`.
+    static let jemallocAllocationFlags = (Int32(bitPattern: jemallocArena ?? 0) + 1) << 20 | 1 << 8 | 6
 }

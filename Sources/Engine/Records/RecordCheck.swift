@@ -8,18 +8,18 @@ struct RecordCheck {
     private var position = 0
     /// Bytes in front of the window.
     private var before = 0
-    private let pieces: RecordPieces?
+    private let chunks: RecordChunks?
 
     /// Checks uncompressed records in place.
     init(_ records: UnsafeRawBufferPointer) {
         window = records
-        pieces = nil
+        chunks = nil
     }
 
     /// Records that are decompressed while they are checked.
-    init(_ pieces: RecordPieces) {
+    init(_ chunks: RecordChunks) {
         window = UnsafeRawBufferPointer(start: nil, count: 0)
-        self.pieces = pieces
+        self.chunks = chunks
     }
 
     /// Checks that `count` records, and nothing else, are there.
@@ -151,7 +151,7 @@ struct RecordCheck {
     /// True when no byte is left. Loads the next chunk when the window is used up.
     private mutating func isAtEnd() throws(RecordsError) -> Bool {
         guard position == window.count else { return false }
-        guard let pieces, let next = try pieces.next() else { return true }
+        guard let chunks, let next = try chunks.next() else { return true }
         before += window.count
         window = next
         position = 0
@@ -177,7 +177,7 @@ extension RecordBatchView {
                     .invalidRecord,
                     "the record batch claims \(count) records in \(raw.count) bytes; encode the batch anew")
             }
-            var check = codec == .none ? RecordCheck(records) : RecordCheck(try RecordPieces(codec, records))
+            var check = codec == .none ? RecordCheck(records) : RecordCheck(try RecordChunks(codec, records))
             try check.run(count: count, baseTimestamp: baseTimestamp)
         }
     }

@@ -27,7 +27,7 @@ public enum RecordLimits {
     public static let zstdWindowLogMax = 23
     /// The smallest encoding of a record: seven fields of one byte each.
     public static let recordBytesMin = 7
-    static let pieceBytes = 64 * 1024
+    static let chunkBytes = 64 * 1024
 }
 
 /// One codec's decoder.
@@ -45,10 +45,10 @@ private struct Step {
 }
 
 /// Yields the decompressed records of a batch in chunks. The compressed bytes must stay valid while it is used.
-final class RecordPieces {
+final class RecordChunks {
     private var input: UnsafeRawBufferPointer
     private let decompressor: any Decompressor
-    private let piece: UnsafeMutableRawBufferPointer
+    private let chunk: UnsafeMutableRawBufferPointer
     private var total = 0
     private var isDone = false
 
@@ -61,17 +61,17 @@ final class RecordPieces {
         case .zstd: decompressor = try Zstd()
         }
         input = compressed
-        piece = .allocate(byteCount: RecordLimits.pieceBytes, alignment: 16)
+        chunk = .allocate(byteCount: RecordLimits.chunkBytes, alignment: 16)
     }
 
     deinit {
-        piece.deallocate()
+        chunk.deallocate()
     }
 
     /// The next chunk, which is never empty and is valid until the next call; nil at the end.
     func next() throws(RecordsError) -> UnsafeRawBufferPointer? {
         while !isDone {
-            let step = try decompressor.step(input, into: piece)
+            let step = try decompressor.step(input, into: chunk)
             input = UnsafeRawBufferPointer(rebasing: input[step.read...])
             total += step.written
             guard total <= RecordLimits.decompressedBytesMax else {
@@ -84,7 +84,7 @@ final class RecordPieces {
             guard isDone || step.read > 0 || step.written > 0 else { throw Self.damaged("they end too early") }
             guard !isDone || input.isEmpty else { throw Self.damaged("other bytes follow them") }
             if step.written > 0 {
-                return UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(piece)[..<step.written])
+                return UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(chunk)[..<step.written])
             }
         }
         return nil
@@ -133,7 +133,7 @@ private final class Gzip: Decompressor {
             if read == input.count { return Step(read: read, written: written, isDone: true) }
             guard inflateReset(stream) == Z_OK else { throw noMemory }
             return Step(read: read, written: written, isDone: false)
-        default: throw RecordPieces.damaged("gzip finds them damaged")
+        default: throw RecordChunks.damaged("gzip finds them damaged")
         }
     }
 }
@@ -160,7 +160,7 @@ private final class Lz4: Decompressor {
         var read = input.count
         var written = output.count
         let hint = LZ4F_decompress(context, output.baseAddress, &written, input.baseAddress, &read, nil)
-        guard LZ4F_isError(hint) == 0 else { throw RecordPieces.damaged("LZ4 finds them damaged") }
+        guard LZ4F_isError(hint) == 0 else { throw RecordChunks.damaged("LZ4 finds them damaged") }
         return Step(read: read, written: written, isDone: hint == 0)
     }
 }
@@ -186,7 +186,7 @@ private final class Zstd: Decompressor {
         var target = ZSTD_outBuffer(dst: output.baseAddress, size: output.count, pos: 0)
         let hint = ZSTD_decompressStream(context, &target, &source)
         guard ZSTD_isError(hint) == 0 else {
-            throw RecordPieces.damaged("zstd finds them damaged, or made with a window of more than 8 MiB")
+            throw RecordChunks.damaged("zstd finds them damaged, or made with a window of more than 8 MiB")
         }
         return Step(read: source.pos, written: target.pos, isDone: hint == 0 && source.pos == input.count)
     }
@@ -229,10 +229,10 @@ private final class Snappy: Decompressor {
             block = try SnappyBlock.decode(input)
             return input.count
         }
-        guard input.count - start >= 4 else { throw RecordPieces.damaged("a snappy block is cut off") }
+        guard input.count - start >= 4 else { throw RecordChunks.damaged("a snappy block is cut off") }
         let length = Int(input.bigEndian(start, as: Int32.self))
         start += 4
-        guard length > 0, length <= input.count - start else { throw RecordPieces.damaged("a snappy block is cut off") }
+        guard length > 0, length <= input.count - start else { throw RecordChunks.damaged("a snappy block is cut off") }
         block = try SnappyBlock.decode(UnsafeRawBufferPointer(rebasing: input[start..<start + length]))
         return start + length
     }
@@ -247,7 +247,7 @@ private enum SnappyBlock {
         var position = 0
         let count = try length(input, &position)
         guard count <= RecordLimits.decompressedBytesMax, count <= input.count * expansionMax else {
-            throw RecordPieces.damaged("a snappy block claims \(count) bytes")
+            throw RecordChunks.damaged("a snappy block claims \(count) bytes")
         }
         var output: [UInt8] = []
         output.reserveCapacity(count)
@@ -270,7 +270,7 @@ private enum SnappyBlock {
         return output
     }
 
-    private static let damaged = RecordPieces.damaged("snappy finds them damaged")
+    private static let damaged = RecordChunks.damaged("snappy finds them damaged")
 
     private static func number(
         _ input: UnsafeRawBufferPointer, _ position: inout Int, bytes: Int

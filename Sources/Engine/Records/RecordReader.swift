@@ -31,9 +31,9 @@ public struct RecordReader: Sendable {
         _ batch: RecordBatchView, _ codec: RecordCodec
     ) throws(RecordsError) -> ArraySlice<UInt8> {
         try batch.bytes.read { (raw) throws(RecordsError) in
-            let pieces = try RecordPieces(codec, UnsafeRawBufferPointer(rebasing: raw[RecordBatchView.headerBytes...]))
+            let chunks = try RecordChunks(codec, UnsafeRawBufferPointer(rebasing: raw[RecordBatchView.headerBytes...]))
             var all: [UInt8] = []
-            while let piece = try pieces.next() { all.append(contentsOf: piece) }
+            while let chunk = try chunks.next() { all.append(contentsOf: chunk) }
             return all[...]
         }
     }

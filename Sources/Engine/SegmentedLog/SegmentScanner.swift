@@ -113,15 +113,15 @@ struct SegmentRemainder {
     /// Searches `[start, end)` byte by byte.
     /// - Parameter lastIndex: the last index before the bad position: a marker above it proves that more was durable.
     init(of file: any File, from start: UInt64, end: UInt64, above lastIndex: UInt64) throws(SegmentedLogError) {
-        let pieceBytes = 1024 * 1024
+        let chunkBytes = 1024 * 1024
         var position = start
         while position < end {
-            let count = Int(min(end - position, UInt64(pieceBytes + FrameHeader.byteCount - 1)))
+            let count = Int(min(end - position, UInt64(chunkBytes + FrameHeader.byteCount - 1)))
             let (from, wanted) = (position, count)
-            let piece = try onDisk { () throws(FileIOError) in try file.read(count: wanted, at: from) }
-            if piece.isEmpty { return }
-            piece.withUnsafeBytes { search($0, at: from, above: lastIndex) }
-            position += UInt64(min(piece.count, pieceBytes))
+            let chunk = try onDisk { () throws(FileIOError) in try file.read(count: wanted, at: from) }
+            if chunk.isEmpty { return }
+            chunk.withUnsafeBytes { search($0, at: from, above: lastIndex) }
+            position += UInt64(min(chunk.count, chunkBytes))
         }
     }
 

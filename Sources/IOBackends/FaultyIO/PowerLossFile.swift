@@ -80,10 +80,10 @@ final class PowerLossFile: File {
         let zeros = [UInt8](repeating: 0, count: Int(min(count, 1 << 20)))
         var done: UInt64 = 0
         while done < count {
-            let piece = zeros.prefix(Int(min(count - done, UInt64(zeros.count))))
+            let chunk = zeros.prefix(Int(min(count - done, UInt64(zeros.count))))
             let next = position + done
             var failure: FileIOError?
-            piece.withUnsafeBytes { bytes in
+            chunk.withUnsafeBytes { bytes in
                 do throws(FileIOError) {
                     try file.content.withLock { content throws(FileIOError) in try content.write(bytes, at: next) }
                 } catch {
@@ -91,7 +91,7 @@ final class PowerLossFile: File {
                 }
             }
             if let failure { throw failure }
-            done += UInt64(piece.count)
+            done += UInt64(chunk.count)
         }
     }
 

@@ -6,7 +6,7 @@ import Glibc
 /// Buffers per system call: `IOV_MAX` of Linux (limits.h).
 private let vectorsMax = 1024
 /// Zeros are written in chunks of this many bytes.
-private let zeroPieceBytes = 1024 * 1024
+private let zeroChunkBytes = 1024 * 1024
 
 package final class PosixFile: File {
     package let path: String
@@ -146,12 +146,12 @@ package final class PosixFile: File {
     }
 
     package func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {
-        let zeros = [UInt8](repeating: 0, count: Int(min(count, UInt64(zeroPieceBytes))))
+        let zeros = [UInt8](repeating: 0, count: Int(min(count, UInt64(zeroChunkBytes))))
         var done: UInt64 = 0
         while done < count {
             let offset = try self.offset(position, plus: Int(done), for: .zeroFill)
-            let piece = min(Int(count - done), zeros.count)
-            let written = pwrite(descriptor, zeros, piece, offset)
+            let chunk = min(Int(count - done), zeros.count)
+            let written = pwrite(descriptor, zeros, chunk, offset)
             if written > 0 {
                 done += UInt64(written)
             } else if written == 0 || errno != EINTR {

@@ -20,7 +20,7 @@ public struct KeyOperation: Hashable, Sendable {
         /// A read that returned a number, or nil for an absent key. A counter at 0 exists.
         case readNumber(Int64?)
         /// A read that returned all appended parts, or none for an absent key.
-        case readPieces([UInt64])
+        case readChunks([UInt64])
         /// A write that replaced the value.
         case write(UInt64)
         /// Wrote `to` if the value was `from`; answered whether it did.
@@ -70,7 +70,7 @@ public struct KeyOperation: Hashable, Sendable {
 
     var isRead: Bool {
         switch action {
-        case .read, .readNumber, .readPieces: true
+        case .read, .readNumber, .readChunks: true
         case .write, .compareAndSet, .delete, .increment, .append: false
         }
     }
@@ -84,7 +84,7 @@ public struct KeyOperation: Hashable, Sendable {
         switch action {
         case .read(let seen): return seen == 0 ? [] : [seen]
         case .readNumber(let seen): return seen.map { [UInt64(bitPattern: $0)] } ?? []
-        case .readPieces(let seen), .append(_, .whole(let seen)): return seen
+        case .readChunks(let seen), .append(_, .whole(let seen)): return seen
         case .compareAndSet(let from, _, true): return from == 0 ? [] : [from]
         case .compareAndSet, .write, .delete, .increment, .append: return []
         }
@@ -96,7 +96,7 @@ public struct KeyOperation: Hashable, Sendable {
         case .write(let value), .append(let value, _): return value
         case .compareAndSet(_, let to, let succeeded):
             return succeeded || effectiveEnd == nil ? to : nil
-        case .read, .readNumber, .readPieces, .delete, .increment: return nil
+        case .read, .readNumber, .readChunks, .delete, .increment: return nil
         }
     }
 }

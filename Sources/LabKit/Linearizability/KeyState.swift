@@ -8,27 +8,27 @@ public enum KeyState: Hashable, Sendable {
     /// One written value, or the number of a counter.
     case number(UInt64)
     /// The appended parts, in order. There are at least two, because a single part equals a written value.
-    case pieces([UInt64])
+    case chunks([UInt64])
 
     /// Converts a call's value to a state; 0 means absent.
     init(value: UInt64) {
         self = value == 0 ? .absent : .number(value)
     }
 
-    init(pieces: [UInt64]) {
-        switch pieces.count {
+    init(chunks: [UInt64]) {
+        switch chunks.count {
         case 0: self = .absent
-        case 1: self = .number(pieces[0])
-        default: self = .pieces(pieces)
+        case 1: self = .number(chunks[0])
+        default: self = .chunks(chunks)
         }
     }
 
     /// The content as a list of appended parts.
-    var pieces: [UInt64] {
+    var chunks: [UInt64] {
         switch self {
         case .absent: []
         case .number(let value): [value]
-        case .pieces(let pieces): pieces
+        case .chunks(let chunks): chunks
         }
     }
 
@@ -37,7 +37,7 @@ public enum KeyState: Hashable, Sendable {
         switch self {
         case .absent: 0
         case .number(let value): Int64(bitPattern: value)
-        case .pieces: nil
+        case .chunks: nil
         }
     }
 }
@@ -51,7 +51,7 @@ extension KeyOperation {
         case .read(let seen): return state == KeyState(value: seen) ? state : nil
         case .readNumber(let seen):
             return state == (seen.map { .number(UInt64(bitPattern: $0)) } ?? .absent) ? state : nil
-        case .readPieces(let seen): return state == KeyState(pieces: seen) ? state : nil
+        case .readChunks(let seen): return state == KeyState(chunks: seen) ? state : nil
         case .write(let new): return KeyState(value: new)
         case .compareAndSet(let from, let to, let succeeded):
             let matches = state == KeyState(value: from)
@@ -66,15 +66,15 @@ extension KeyOperation {
             if overflows { return isAnswered ? nil : state }
             if isAnswered, result != sum { return nil }
             return .number(UInt64(bitPattern: sum))
-        case .append(let piece, let answer):
-            let pieces = state.pieces + [piece]
+        case .append(let chunk, let answer):
+            let chunks = state.chunks + [chunk]
             if isAnswered {
                 switch answer {
-                case .count(let count): if count != pieces.count { return nil }
-                case .whole(let whole): if whole != pieces { return nil }
+                case .count(let count): if count != chunks.count { return nil }
+                case .whole(let whole): if whole != chunks { return nil }
                 }
             }
-            return KeyState(pieces: pieces)
+            return KeyState(chunks: chunks)
         }
     }
 }

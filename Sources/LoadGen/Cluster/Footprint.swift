@@ -20,8 +20,8 @@ final class Footprint: Sendable {
         var ranges: [Range<UInt32>] { [0..<written, KeyValueRateLoad.firstKey..<offeredEnd].filter { !$0.isEmpty } }
 
         /// `<beats> <written> <offeredEnd>[ <meeting>]`, as the run's key holds it.
-        func text(beats: UInt64) -> String {
-            "\(beats) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
+        func text(heartbeats: UInt64) -> String {
+            "\(heartbeats) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
         }
 
         init(written: UInt32 = 0) { self.written = written }
@@ -40,9 +40,9 @@ final class Footprint: Sendable {
 
     private struct State {
         var keys = Keys()
-        var beats: UInt64 = 0
+        var heartbeats: UInt64 = 0
         var isOver = false
-        var beating: Task<Void, Never>?
+        var heartbeating: Task<Void, Never>?
     }
 
     /// 8 hexadecimal digits.
@@ -53,7 +53,7 @@ final class Footprint: Sendable {
 
     private static let prefix = "loadgen-"
     private static let tagDigits = 8
-    private static let beatPause = Duration.seconds(1)
+    private static let heartbeatPause = Duration.seconds(1)
     /// A run is dead after this time without a heartbeat. A heartbeat may take a whole request timeout.
     private static let silence = ClientOptions().requestTimeout + .seconds(5)
     /// Time limit for deleting a run's keys.
@@ -76,14 +76,14 @@ final class Footprint: Sendable {
             try await client.createTopic(Self.prefix + tag, partitions: 1, replicationFactor: 1)
             return dead
         }
-        try beat()
-        let beating = Task { [self] in
+        try writeHeartbeat()
+        let heartbeating = Task { [self] in
             while !state.withLock({ $0.isOver }) {
-                try? await Task.sleep(for: Self.beatPause)
-                try? await sendBeat()
+                try? await Task.sleep(for: Self.heartbeatPause)
+                try? await sendHeartbeat()
             }
         }
-        state.withLock { $0.beating = beating }
+        state.withLock { $0.heartbeating = heartbeating }
         for run in dead {
             do throws(LoadGenError) {
                 try remove(run.tag, run.keys)
@@ -97,30 +97,30 @@ final class Footprint: Sendable {
     /// Records which keys this run may write. Call it before writing them.
     func cover(_ change: (inout Keys) -> Void) throws(LoadGenError) {
         state.withLock { change(&$0.keys) }
-        try beat()
+        try writeHeartbeat()
     }
 
     /// Removes everything that this run wrote, also when the user has asked it to stop.
     func remove() throws(LoadGenError) {
-        let (keys, beating) = state.withLock { state in
+        let (keys, heartbeating) = state.withLock { state in
             state.isOver = true
-            return (state.keys, state.beating)
+            return (state.keys, state.heartbeating)
         }
         defer { try? Blocking.run { [client] in await client.close() } }
         // A late heartbeat would recreate the key.
-        try Blocking.run { await beating?.value }
+        try Blocking.run { await heartbeating?.value }
         try remove(tag, keys)
     }
 
-    private func beat() throws(LoadGenError) {
-        try Blocking.run { [self] in try await sendBeat() }
+    private func writeHeartbeat() throws(LoadGenError) {
+        try Blocking.run { [self] in try await sendHeartbeat() }
     }
 
-    private func sendBeat() async throws {
+    private func sendHeartbeat() async throws {
         let text = state.withLock { state -> String? in
             guard !state.isOver else { return nil }
-            state.beats += 1
-            return state.keys.text(beats: state.beats)
+            state.heartbeats += 1
+            return state.keys.text(heartbeats: state.heartbeats)
         }
         guard let text else { return }
         try await client.put(Array((Self.prefix + tag).utf8), Array(text.utf8), isIdempotent: true)
@@ -135,23 +135,23 @@ final class Footprint: Sendable {
 
     private static func deadRuns(_ client: StrataClient) async throws -> [(tag: String, keys: Keys)] {
         var silent = try await client.topics().compactMap { tag(ofTopic: $0.name) }
-        let before = try await beats(of: silent, client)
+        let before = try await heartbeats(of: silent, client)
         let end = ContinuousClock.now + silence
         while !silent.isEmpty, ContinuousClock.now < end {
-            try await Task.sleep(for: beatPause)
-            let after = try await beats(of: silent, client)
+            try await Task.sleep(for: heartbeatPause)
+            let after = try await heartbeats(of: silent, client)
             silent.removeAll { before[$0] != after[$0] }
         }
         return silent.map { ($0, before[$0].flatMap(Keys.init) ?? Keys()) }
     }
 
-    private static func beats(of tags: [String], _ client: StrataClient) async throws -> [String: String] {
-        var beats: [String: String] = [:]
+    private static func heartbeats(of tags: [String], _ client: StrataClient) async throws -> [String: String] {
+        var heartbeats: [String: String] = [:]
         for tag in tags {
             guard let value = try await client.get(Array((prefix + tag).utf8)) else { continue }
-            beats[tag] = String(decoding: value, as: UTF8.self)
+            heartbeats[tag] = String(decoding: value, as: UTF8.self)
         }
-        return beats
+        return heartbeats
     }
 
     private func remove(_ tag: String, _ keys: Keys) throws(LoadGenError) {

@@ -114,9 +114,9 @@ struct RunningCluster: Sendable {
 
     /// The values of the members' options.
     var facts: ServerFacts {
-        var labels = members[0].details.switches
+        var labels = members[0].details.runtimeOptions
         for member in members.dropFirst() {
-            labels.merge(member.details.switches) { $0 == $1 ? $0 : Self.mixed }
+            labels.merge(member.details.runtimeOptions) { $0 == $1 ? $0 : Self.mixed }
         }
         return ServerFacts(labels)
     }

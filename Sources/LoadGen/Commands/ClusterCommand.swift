@@ -61,11 +61,11 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
         SignalThread.start()
         let data = URL(fileURLWithPath: folder).path + "/cluster-\(getpid())"
         let claim = try DataClaim(data, keepsData: keepData)
-        let switches = [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport)]
+        let runtimeOptions = [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport)]
         let cluster = try EmbeddedCluster(
             EmbeddedCluster.Options(
                 nodes: nodes, folder: data, keepData: keepData, seed: UInt64(getpid()),
-                serverArguments: switches.flatMap { name, word in word.map { ["--" + name, $0] } ?? [] },
+                serverArguments: runtimeOptions.flatMap { name, word in word.map { ["--" + name, $0] } ?? [] },
                 security: security),
             serverExecutable: try EmbeddedCluster.serverExecutable())
         defer {

@@ -115,7 +115,7 @@ struct LabOptions: ParsableArguments {
 
     /// Returns the options to pass to the servers, which validate the values.
     /// - Parameter diskFaults: for the servers' --fault.
-    private func switches(diskFaults: [String]) -> [String] {
+    private func serverArguments(diskFaults: [String]) -> [String] {
         let disk = diskFaults.isEmpty ? nil : diskFaults.joined(separator: ",")
         return [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport), ("fault", disk)]
             .flatMap { name, word in word.map { ["--" + name, $0] } ?? [] }
@@ -137,7 +137,7 @@ struct LabOptions: ParsableArguments {
         for fault in faults {
             plan.fault = fault
             plan.network = try network(needsPartitions: fault.needsPartitions)
-            plan.switches = switches(diskFaults: self.faults(kind).disk + fault.diskFaults)
+            plan.serverArguments = serverArguments(diskFaults: self.faults(kind).disk + fault.diskFaults)
             plans.append(plan)
         }
         return plans
@@ -175,10 +175,11 @@ struct LabOptions: ParsableArguments {
         plan.name = name
         plan.isHeadlineOnly = headlineOnly
         plan.security = security
-        plan.switches = switches(diskFaults: faults(kind).disk)
+        plan.serverArguments = serverArguments(diskFaults: faults(kind).disk)
         plan.network = try network(needsPartitions: kind == .chaos)
         if kind == .chaos {
-            plan.switches = switches(diskFaults: (fault == nil ? ["power-loss"] : faults(kind).disk) + ["disk-control"])
+            plan.serverArguments = serverArguments(
+                diskFaults: (fault == nil ? ["power-loss"] : faults(kind).disk) + ["disk-control"])
         }
         if let duration {
             plan.chaosSeconds = duration
@@ -207,10 +208,10 @@ struct LabOptions: ParsableArguments {
         if endpoints != nil, nodes != nil {
             throw LoadGenError.usage("--nodes starts a cluster and --endpoints uses one: give one of them")
         }
-        guard endpoints == nil || plan.switches.isEmpty else {
+        guard endpoints == nil || plan.serverArguments.isEmpty else {
             throw LoadGenError.usage(
-                "\(plan.switches[0]) is for servers that LoadGen starts; "
-                    + "those behind --endpoints have their own switches"
+                "\(plan.serverArguments[0]) is for servers that LoadGen starts; "
+                    + "those behind --endpoints have their own options"
             )
         }
         if endpoints != nil, security != .off {

@@ -129,7 +129,7 @@ enum LabRun {
         let server = try EmbeddedCluster.serverExecutable()
         var options = EmbeddedCluster.Options(
             nodes: plan.nodes, folder: folder, keepData: plan.keepData, seed: plan.seed ^ UInt64(getpid()),
-            serverArguments: plan.switches, network: plan.network)
+            serverArguments: plan.serverArguments, network: plan.network)
         options.security = plan.security
         options.hasFalseClocks =
             plan.kind == .chaos && plan.chaosFaults.contains(where: \.needsFalseClock) && ClockShift.isPossible

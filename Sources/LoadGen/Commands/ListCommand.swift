@@ -5,10 +5,10 @@ import Base
 
 struct ListCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Lists suites, scenarios, faults, switches and drivers, one line each.")
+        commandName: "list", abstract: "Lists suites, scenarios, faults, options and drivers, one line each.")
 
     enum Topic: String, ExpressibleByArgument, CaseIterable {
-        case commands, suites, scenarios, faults, switches, drivers
+        case commands, suites, scenarios, faults, options, drivers
     }
 
     @Argument(help: "What to list (default: everything).")
@@ -41,7 +41,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
         case .faults:
             LeaderFault.allCases.map { Row("failover --fault \($0.rawValue)", "\($0.victim) is \($0.deed)") }
                 + ChaosFault.allCases.map { Row("chaos --faults \($0.rawValue)", $0.summary) }
-        case .switches: [ComparisonKind.backends, .allocators, .engines, .transports, .security].map(switchRow)
+        case .options: [ComparisonKind.backends, .allocators, .engines, .transports, .security].map(optionRow)
         case .drivers:
             [
                 Row("Strata, RESP", "keys: suite, search and sweep kv_write, failover, chaos"),
@@ -67,8 +67,8 @@ struct ListCommand: ParsableCommand, DirectCommand {
     }
 
     /// Returns the row for the option that a comparison varies.
-    private static func switchRow(_ kind: ComparisonKind) -> Row {
-        let name = kind.switches.first ?? .io
+    private static func optionRow(_ kind: ComparisonKind) -> Row {
+        let name = kind.runtimeOptions.first ?? .io
         let positions = kind.sides(executable: "").map { $0.position(name) }
         return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; told apart by compare " + kind.rawValue)
     }

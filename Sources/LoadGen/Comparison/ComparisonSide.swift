@@ -1,7 +1,7 @@
 // The sides of a comparison: one build with different option values, or two builds.
 
 /// An option whose values can be compared. The raw value is its name on the command line.
-enum ComparedSwitch: String, CaseIterable, Codable, Sendable {
+enum ComparedOption: String, CaseIterable, Codable, Sendable {
     case io, allocator, engine, transport, security
 
     /// The value that is used when this option is not being compared.
@@ -21,9 +21,9 @@ struct ComparisonSide: Hashable, Sendable {
     /// Its LoadGen, with a Server in the same folder.
     var executable: String
     /// The options that this side sets explicitly.
-    var changed: [ComparedSwitch: String] = [:]
+    var changed: [ComparedOption: String] = [:]
 
-    func position(_ of: ComparedSwitch) -> String { changed[of] ?? of.standard }
+    func position(_ of: ComparedOption) -> String { changed[of] ?? of.standard }
 }
 
 /// The subject of a comparison. `peers` has its own command; `LoadGen compare` runs all others.
@@ -31,7 +31,7 @@ enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     case backends, allocators, engines, transports, security, matrix, commits, runs, aa, peers
 
     /// The options that differ between the sides. Measurements that depend on none of them are skipped.
-    var switches: Set<ComparedSwitch> {
+    var runtimeOptions: Set<ComparedOption> {
         switch self {
         case .backends: [.io]
         case .allocators: [.allocator]
@@ -39,14 +39,14 @@ enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .transports: [.transport]
         case .security: [.security]
         case .matrix: [.io, .allocator]
-        case .commits, .aa: Set(ComparedSwitch.allCases)
+        case .commits, .aa: Set(ComparedOption.allCases)
         case .runs, .peers: []
         }
     }
 
     /// The sides of a comparison of option values, the baseline first. `aa` has two identical sides.
     func sides(executable: String) -> [ComparisonSide] {
-        func positions(_ of: ComparedSwitch, _ words: [String]) -> [ComparisonSide] {
+        func positions(_ of: ComparedOption, _ words: [String]) -> [ComparisonSide] {
             words.map { ComparisonSide(name: $0, executable: executable, changed: [of: $0]) }
         }
         switch self {

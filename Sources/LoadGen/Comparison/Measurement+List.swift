@@ -8,7 +8,7 @@ extension Measurement {
             return [Measurement(name: "server,", work: .server(options: ["--headline-only"], scenarios: scenarios))]
         }
         let found = disk + stores(isOrdered: kind != .engines) + servers
-        return found.filter { !$0.depends.isDisjoint(with: kind.switches) }
+        return found.filter { !$0.depends.isDisjoint(with: kind.runtimeOptions) }
     }
 
     private static var disk: [Measurement] {

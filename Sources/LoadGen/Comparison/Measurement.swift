@@ -48,11 +48,11 @@ struct Measurement: Sendable {
     let work: Work
 
     /// The options that can affect the figures.
-    var depends: Set<ComparedSwitch> {
+    var depends: Set<ComparedOption> {
         switch work {
         case .disk: [.io]
         case .storage: [.io, .allocator, .engine]
-        case .server: Set(ComparedSwitch.allCases)
+        case .server: Set(ComparedOption.allCases)
         }
     }
 
@@ -81,8 +81,8 @@ struct Measurement: Sendable {
     ///   - folder: empty, for data and results.
     ///   - seed: seeds keys and file offsets; the same for all sides of a block.
     func arguments(_ side: ComparisonSide, _ size: MeasurementSize, folder: String, seed: UInt64) -> [String] {
-        func positions(_ switches: [ComparedSwitch]) -> [String] {
-            switches.map { "--\($0.rawValue)=\(side.position($0))" }
+        func positions(_ runtimeOptions: [ComparedOption]) -> [String] {
+            runtimeOptions.map { "--\($0.rawValue)=\(side.position($0))" }
         }
         switch work {
         case .disk(let options):
@@ -96,9 +96,9 @@ struct Measurement: Sendable {
             ]
         case .server(let options, let scenarios):
             // Older commits don't know --security.
-            let switches = ComparedSwitch.allCases.filter { $0 != .security || side.changed[$0] != nil }
+            let runtimeOptions = ComparedOption.allCases.filter { $0 != .security || side.changed[$0] != nil }
             let faults = scenarios.contains(Self.failover) ? "--trials=1" : "--no-failover"
-            return ["suite", "quick", faults] + options + positions(switches) + [
+            return ["suite", "quick", faults] + options + positions(runtimeOptions) + [
                 "--duration=\(size.serverSeconds)", "--seed=\(seed)", "--results=\(folder)",
             ]
         }
@@ -123,7 +123,7 @@ struct Measurement: Sendable {
             let ran = report.identity
             let positions = [ran.backend, ran.allocator, ran.engine, ran.transport, ran.security ?? "off"]
             try check(
-                positions == ComparedSwitch.allCases.map(side.position), ran: positions.joined(separator: " "), side)
+                positions == ComparedOption.allCases.map(side.position), ran: positions.joined(separator: " "), side)
             figures = scenarios.map { name in
                 if name == Self.failover {
                     return report.failover?.trials.first { !$0.censored }.map { $0.gapSeconds * 1000 }
@@ -138,7 +138,7 @@ struct Measurement: Sendable {
 
     private func check(_ isRight: Bool, ran: some StringProtocol, _ side: ComparisonSide) throws(LoadGenError) {
         guard !isRight else { return }
-        let wanted = ComparedSwitch.allCases.filter(depends.contains).map(side.position).joined(separator: " ")
+        let wanted = ComparedOption.allCases.filter(depends.contains).map(side.position).joined(separator: " ")
         throw .failed("ran on '\(ran)', not on \(wanted)")
     }
 

@@ -30,7 +30,7 @@ struct DiskCommand: ParsableCommand, DirectCommand {
     @Argument(help: "randread or append.")
     var pattern: DiskPattern
 
-    @Option(help: "The backend: posix, uring or auto.", transform: SwitchWord.io)
+    @Option(help: "The backend: posix, uring or auto.", transform: OptionValue.io)
     var io = IOBackendKind.posix
 
     @Flag(help: "Past the page cache (O_DIRECT).")

@@ -6,7 +6,7 @@ import LabKit
 
 /// Owned by the proxy's thread.
 struct ProxyLoop: ~Copyable {
-    private struct Piece {
+    private struct Chunk {
         var bytes: [UInt8]
         var sent = 0
         var due: UInt64
@@ -16,7 +16,7 @@ struct ProxyLoop: ~Copyable {
     private struct Flow {
         var from: Int
         var to: Int
-        var pieces: [Piece] = []
+        var chunks: [Chunk] = []
         var waitingBytes = 0
         var sourceEnded = false
         var isShut = false
@@ -42,7 +42,7 @@ struct ProxyLoop: ~Copyable {
 
     private static var waitingBytesMax: Int { 4 << 20 }
     private static var connectionsMax: Int { 1024 }
-    private static var pieceBytes: Int { 64 << 10 }
+    private static var chunkBytes: Int { 64 << 10 }
     private static var pauseMillisecondsMax: Int32 { 200 }
     /// POLLRDHUP of Linux, which Glibc's module does not always show.
     private static var peerClosed: Int16 { 0x2000 }
@@ -54,7 +54,7 @@ struct ProxyLoop: ~Copyable {
     private var areDeaf: [Bool]
     private var connections: [Connection] = []
     private var random: SeededRandom
-    private var buffer = [UInt8](repeating: 0, count: ProxyLoop.pieceBytes)
+    private var buffer = [UInt8](repeating: 0, count: ProxyLoop.chunkBytes)
     private var now: UInt64 = 0
     private let bytes: LinkBytes
 
@@ -119,7 +119,7 @@ struct ProxyLoop: ~Copyable {
         var events: Int32 = 0
         if isReadable(connection.flows[side], rules) { events |= POLLIN }
         let incoming = connection.flows[1 - side]
-        if let piece = incoming.pieces.first, piece.due <= now, !isCut(incoming, rules) {
+        if let chunk = incoming.chunks.first, chunk.due <= now, !isCut(incoming, rules) {
             events |= POLLOUT
         }
         return Int16(events)
@@ -134,7 +134,7 @@ struct ProxyLoop: ~Copyable {
         var pause = Self.pauseMillisecondsMax
         for connection in connections {
             for flow in connection.flows where !isCut(flow, rules) {
-                guard let due = flow.pieces.first?.due, due > now else { continue }
+                guard let due = flow.chunks.first?.due, due > now else { continue }
                 pause = min(pause, Int32(clamping: (due - now + 999_999) / 1_000_000))
             }
         }
@@ -215,8 +215,8 @@ struct ProxyLoop: ~Copyable {
         if count > 0 {
             let rule = rules[flow.from][flow.to]
             if rule.resetsPerMillion > 0, random.below(1_000_000) < rule.resetsPerMillion { return end(index) }
-            connections[index].flows[side].pieces.append(
-                Piece(bytes: Array(buffer[..<count]), due: now + rule.delay(&random)))
+            connections[index].flows[side].chunks.append(
+                Chunk(bytes: Array(buffer[..<count]), due: now + rule.delay(&random)))
             connections[index].flows[side].waitingBytes += count
             bytes.add(count, from: flow.from, to: flow.to)
         } else if count == 0 {
@@ -232,7 +232,7 @@ struct ProxyLoop: ~Copyable {
             guard !isCut(connections[index].flows[side], rules) else { continue }
             guard deliver(index, side) else { return end(index) }
             let flow = connections[index].flows[side]
-            if flow.sourceEnded, flow.pieces.isEmpty, !flow.isShut {
+            if flow.sourceEnded, flow.chunks.isEmpty, !flow.isShut {
                 shutdown(connections[index].sockets[1 - side], Int32(SHUT_WR))
                 connections[index].flows[side].isShut = true
             }
@@ -243,16 +243,16 @@ struct ProxyLoop: ~Copyable {
     /// - Returns: false when the receiver is gone.
     private mutating func deliver(_ index: Int, _ side: Int) -> Bool {
         let socket = connections[index].sockets[1 - side]
-        while let piece = connections[index].flows[side].pieces.first, piece.due <= now {
-            let count = piece.bytes[piece.sent...].withUnsafeBytes {
+        while let chunk = connections[index].flows[side].chunks.first, chunk.due <= now {
+            let count = chunk.bytes[chunk.sent...].withUnsafeBytes {
                 send(socket, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT))
             }
             if count < 0 { return errno == EAGAIN || errno == EINTR }
             connections[index].flows[side].waitingBytes -= count
-            if piece.sent + count < piece.bytes.count {
-                connections[index].flows[side].pieces[0].sent += count
+            if chunk.sent + count < chunk.bytes.count {
+                connections[index].flows[side].chunks[0].sent += count
             } else {
-                connections[index].flows[side].pieces.removeFirst()
+                connections[index].flows[side].chunks.removeFirst()
             }
         }
         return true

@@ -72,13 +72,13 @@ struct StorageCommand: ParsableCommand, DirectCommand {
     @Option(help: "Compression of blocks: none, lz4 or zstd.")
     var compression = "none"
 
-    @Option(help: "Who does disk I/O: posix, uring or auto.", transform: SwitchWord.io)
+    @Option(help: "Who does disk I/O: posix, uring or auto.", transform: OptionValue.io)
     var io = IOBackendKind.posix
 
-    @Option(help: "Where the store takes its memory: arena, jemalloc or system.", transform: SwitchWord.allocator)
+    @Option(help: "Where the store takes its memory: arena, jemalloc or system.", transform: OptionValue.allocator)
     var allocator = AllocatorKind.arena
 
-    @Option(help: "The storage engine: lsm or hashlog.", transform: SwitchWord.engine)
+    @Option(help: "The storage engine: lsm or hashlog.", transform: OptionValue.engine)
     var engine = StorageEngineKind.lsm
 
     @Option(help: "Seed of keys and choices.")

@@ -27,7 +27,7 @@ struct StorageKeys {
 /// Values are slices of a buffer of 100-byte chunks. Each chunk has two equal halves, so values compress to 50 %.
 struct StorageValues {
     private static let bufferBytes = 1 << 20
-    private static let pieceBytes = 100
+    private static let chunkBytes = 100
 
     let buffer: [UInt8]
     private let valueBytes: Int
@@ -38,9 +38,9 @@ struct StorageValues {
         var random = SeededRandom(seed: seed)
         var buffer: [UInt8] = []
         let wanted = max(StorageValues.bufferBytes, 2 * valueBytes)
-        buffer.reserveCapacity(wanted + StorageValues.pieceBytes)
+        buffer.reserveCapacity(wanted + StorageValues.chunkBytes)
         while buffer.count < wanted {
-            let half = (0..<StorageValues.pieceBytes / 2).map { _ in UInt8(0x20 + random.below(0x5F)) }
+            let half = (0..<StorageValues.chunkBytes / 2).map { _ in UInt8(0x20 + random.below(0x5F)) }
             buffer += half
             buffer += half
         }

@@ -48,7 +48,7 @@ final class StorageSubject: Sendable {
         }
         guard BlockCompression(name: plan.compression) != nil else {
             let names = BlockCompression.allCases.map(\.name).joined(separator: ", ")
-            throw LoadGenError.usage("'\(plan.compression)' is no position of --compression; take one of \(names)")
+            throw LoadGenError.usage("'\(plan.compression)' is not a value of --compression; take one of \(names)")
         }
     }
 

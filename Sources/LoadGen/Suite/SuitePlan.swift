@@ -42,7 +42,7 @@ struct SuitePlan: Hashable, Sendable {
     var keepData = false
     var progress = ProgressStyle.auto
     /// Extra command-line options for each server.
-    var switches: [String] = []
+    var serverArguments: [String] = []
     /// Applies to the embedded cluster only.
     var security = SecurityLevel.off
     /// Leaves out the skip list and the broker's rows after ingest.

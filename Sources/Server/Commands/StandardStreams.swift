@@ -44,13 +44,13 @@ actor StandardInput {
                 return partial.isEmpty ? nil : [partial]
             }
             var lines: [[UInt8]] = []
-            for piece in received.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
+            for chunk in received.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
                 // Every part but the first follows a line feed.
-                if piece.startIndex != received.startIndex {
+                if chunk.startIndex != received.startIndex {
                     lines.append(partial)
                     partial = []
                 }
-                partial += piece
+                partial += chunk
                 guard partial.count <= Self.lineBytesMax else {
                     throw CommandError.failed(
                         "a line of \(name) has more than \(Self.lineBytesMax) bytes; send shorter records")

@@ -33,7 +33,7 @@ struct ServerConfiguration: Sendable {
     var allowsInsecureListen = false
     var connectionLimits = ConnectionLimits()
     var access = AccessSettings()
-    var switches = Switches()
+    var runtimeOptions = RuntimeOptions()
     /// The compression of new files of the lsm engine.
     var compression = BlockCompression.none
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
@@ -123,17 +123,21 @@ struct ServerConfiguration: Sendable {
         access = try AccessSettings(text, tls: tls?.mode, data: data)
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
-        try readSwitches(text)
+        try readRuntimeOptions(text)
     }
 
-    private mutating func readSwitches(_ text: (Setting) throws -> String?) rethrows {
+    private mutating func readRuntimeOptions(_ text: (Setting) throws -> String?) rethrows {
         // `text` has already checked each word against the table of settings.
-        if let word = try text(.transport) { switches.transport = .init(rawValue: word) ?? switches.transport }
-        if let word = try text(.engine) { switches.engine = .init(rawValue: word) ?? switches.engine }
+        if let word = try text(.transport) {
+            runtimeOptions.transport = .init(rawValue: word) ?? runtimeOptions.transport
+        }
+        if let word = try text(.engine) { runtimeOptions.engine = .init(rawValue: word) ?? runtimeOptions.engine }
         if let word = try text(.compression) { compression = .init(name: word) ?? compression }
-        if let word = try text(.io) { switches.io = .init(rawValue: word) ?? switches.io }
-        if let word = try text(.allocator) { switches.allocator = .init(rawValue: word) ?? switches.allocator }
-        if let word = try text(.leases) { switches.leases = .init(rawValue: word) ?? switches.leases }
+        if let word = try text(.io) { runtimeOptions.io = .init(rawValue: word) ?? runtimeOptions.io }
+        if let word = try text(.allocator) {
+            runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
+        }
+        if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }
 

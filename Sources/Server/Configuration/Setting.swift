@@ -98,7 +98,7 @@ struct Setting: Hashable, Sendable {
         "allocator", kind: .words(AllocatorKind.self), standard: "arena",
         help: "Where the store takes its memory: arena, jemalloc or system.")
     static let leases = Setting(
-        "leases", kind: .words(LeaseSwitch.self), standard: "off",
+        "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
     static let stallLimit = Setting(
         "stall", "limit", kind: .number(50...60_000, unit: "milliseconds"), standard: "500", isReloadable: true,

@@ -37,7 +37,7 @@ final class Console: Service {
         let security: [(name: String, value: String)] = [
             ("tls", exposure.tls?.rawValue ?? "off"), ("auth", "\(exposure.auth)"),
         ]
-        options = Dictionary((configuration.switches.labels + security).map { ($0.name, $0.value) }) { $1 }
+        options = Dictionary((configuration.runtimeOptions.labels + security).map { ($0.name, $0.value) }) { $1 }
         reports = configuration.consoleReports.map { ReportFolder(path: $0) }
         isExposed = exposure.isInsecureListen
     }

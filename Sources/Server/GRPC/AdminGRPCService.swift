@@ -111,7 +111,7 @@ extension AdminGRPCService {
             response.timeMs = details.timeMilliseconds
             response.commit = details.commit
             response.listeners = details.listeners
-            response.switches = details.switches
+            response.switches = details.runtimeOptions
             response.leadsKeys = details.leadsKeys
             response.groups = details.groups.map { group, position in
                 .with {

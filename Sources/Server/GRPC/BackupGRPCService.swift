@@ -36,17 +36,17 @@ struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         }.orStatus()
         // Releasing the last reference deletes the copy's files, so release it on the I/O queue.
         defer { reading.async { withExtendedLifetime(copy) {} } }
-        while let piece = try await next(of: copy) {
+        while let chunk = try await next(of: copy) {
             try await response.write(
                 .with {
-                    $0.file = piece.file
-                    $0.data = Data(piece.bytes)
+                    $0.file = chunk.file
+                    $0.data = Data(chunk.bytes)
                 })
         }
         try await response.write(.with { $0.summary = Strata_V1_GroupCopy(copy) })
     }
 
-    private func next(of copy: GroupBackup) async throws -> GroupBackup.Piece? {
+    private func next(of copy: GroupBackup) async throws -> GroupBackup.Chunk? {
         let result = await withCheckedContinuation { continuation in
             reading.async {
                 continuation.resume(returning: Result { () throws(SnapshotFailure) in try copy.next() })

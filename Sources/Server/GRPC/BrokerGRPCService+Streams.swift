@@ -150,7 +150,7 @@ extension BrokerGRPCService {
     /// How long a fetch at the end waits for more.
     private static let followMilliseconds: UInt32 = 500
     /// The longest linger time that a client may request.
-    private static let gatherMillisecondsMax: UInt32 = 60_000
+    private static let lingerMillisecondsMax: UInt32 = 60_000
     /// The polling interval of a consumer when the partition's list of waiters is full.
     private static let unwaitedPause = Duration.milliseconds(100)
 
@@ -207,7 +207,7 @@ extension BrokerGRPCService {
                     let first = try await whenReady(end) {
                         await fetch(request, from: from, atMost: bytesMax, wait: wait, end)
                     }
-                    fetched = await gather(request, behind: first, atMost: bytesMax, end)
+                    fetched = await linger(request, behind: first, atMost: bytesMax, end)
                 } catch let error as RPCError where error.code == .outOfRange {
                     let present = try await currentOffsets()
                     // Another topic of that name may be shorter.
@@ -250,14 +250,14 @@ extension BrokerGRPCService {
 
     /// Lingers at a partition's end until the records reach the client's `minBytes` or its wait time expires. Ignores
     /// errors, because the next fetch reports them.
-    private func gather(
+    private func linger(
         _ request: Strata_V1_ConsumeRequest, behind first: FetchedBatches, atMost bytesMax: Int, _ end: StreamEnd
     ) async -> FetchedBatches {
         let wanted = min(Int(request.minBytes), bytesMax)
         guard request.follow, !first.bytes.isEmpty, first.bytes.count < wanted else { return first }
         var found = first
         let patience = request.maxWaitMs == 0 ? Self.followMilliseconds : request.maxWaitMs
-        let deadline = ContinuousClock.now + .milliseconds(Int64(min(patience, Self.gatherMillisecondsMax)))
+        let deadline = ContinuousClock.now + .milliseconds(Int64(min(patience, Self.lingerMillisecondsMax)))
         while found.bytes.count < wanted, !end.isReached {
             let left = (deadline - .now) / .milliseconds(1)
             let room = bytesMax - found.bytes.count

@@ -19,7 +19,7 @@ struct MemberReport: Hashable, Sendable {
     static let patience = Duration.milliseconds(700)
 
     /// Asks all other members concurrently, and uses `own` for this node. Omits members that don't answer.
-    static func gather(from members: [Member], own: NodeDetails, directory: PeerDirectory) async -> [NodeID:
+    static func collect(from members: [Member], own: NodeDetails, directory: PeerDirectory) async -> [NodeID:
         MemberReport]
     {
         var details = [directory.member.id: own]
@@ -84,11 +84,11 @@ extension ServiceGate: ClusterReports {
     func details(of configuration: ServerConfiguration) -> NodeDetails {
         var details = ownDetails
         details.listeners = Dictionary(configuration.toldAddresses.map { ($0.listener, $0.address) }) { $1 }
-        details.switches = Dictionary(configuration.switches.labels.map { ($0.name, $0.value) }) { $1 }
+        details.runtimeOptions = Dictionary(configuration.runtimeOptions.labels.map { ($0.name, $0.value) }) { $1 }
         return details
     }
 
     func reports(from members: [Member]) async -> [NodeID: MemberReport] {
-        await MemberReport.gather(from: members, own: ownDetails, directory: directory)
+        await MemberReport.collect(from: members, own: ownDetails, directory: directory)
     }
 }

@@ -17,7 +17,7 @@ extension NodeMetrics {
         for one in all { text.sample("strata_memory_live_bytes", labels(one), Double(one.liveBytes)) }
         text.family(
             "strata_memory_mapped_bytes", .gauge,
-            "Address space behind the live bytes: rounding and free pieces included, untouched pages too.")
+            "Address space behind the live bytes: rounding and free chunks included, untouched pages too.")
         for one in all { text.sample("strata_memory_mapped_bytes", labels(one), Double(one.mappedBytes)) }
         if let malloc = MallocStatistics.read() {
             text.family(

@@ -14,17 +14,18 @@ final class NodeMetrics: Sendable {
     private let logWrites: Histogram
     private let logSyncs: Telemetry.Counter
     private let turns: Histogram
-    private let switches: Switches
+    private let runtimeOptions: RuntimeOptions
     private let connections: ConnectionGate?
     private let exposure: Exposure?
     /// The metrics of the front ends.
     let requests: RequestMetrics
 
     init(
-        switches: Switches, connections: ConnectionGate? = nil, exposure: Exposure? = nil, tracer: TraceFile? = nil,
+        runtimeOptions: RuntimeOptions, connections: ConnectionGate? = nil, exposure: Exposure? = nil,
+        tracer: TraceFile? = nil,
         logger: Logger? = nil
     ) {
-        self.switches = switches
+        self.runtimeOptions = runtimeOptions
         self.connections = connections
         self.exposure = exposure
         requests = RequestMetrics(logger: logger, tracer: tracer)
@@ -51,9 +52,9 @@ final class NodeMetrics: Sendable {
     func exposition(gate: ServiceGate, host: HostCounters, diagnostics: Diagnostics) -> String {
         var text = PrometheusText()
         let status = gate.status()
-        text.family("strata_node_info", .gauge, "Who this node is and the position of each switch; always 1.")
+        text.family("strata_node_info", .gauge, "Who this node is and the value of each option; always 1.")
         text.sample(
-            "strata_node_info", [("node", status.nodeID), ("cluster", status.clusterID)] + switches.labels, 1)
+            "strata_node_info", [("node", status.nodeID), ("cluster", status.clusterID)] + runtimeOptions.labels, 1)
         text.family("strata_node_healthy", .gauge, "1 when the node knows a leader and its storage works.")
         text.sample("strata_node_healthy", [], status.isHealthy ? 1 : 0)
         text.family("strata_feature_level", .gauge, "What all members can read; grows once the last one is upgraded.")

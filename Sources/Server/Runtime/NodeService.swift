@@ -19,7 +19,7 @@ struct NodeService: Service {
     let transport: PeerNetwork
     let gate: ServiceGate
     let fileSystem: any FileSystem
-    let switches: Switches
+    let runtimeOptions: RuntimeOptions
     let fatal: FatalSignal
     let logger: Logger
 
@@ -65,19 +65,19 @@ struct NodeService: Service {
             if folder.identity.cluster != cluster { try folder.adopt(cluster) }
             var options = Node.Options(directory: folder.path, seed: UInt64.random(in: .min ... .max))
             options.partitionsMax = configuration.partitionsMax
-            options.engine = switches.engine
+            options.engine = runtimeOptions.engine
             options.rack = configuration.rack
             options.expectsRegistry = folder.identity.keepsRegistry == true
-            options.settings.raft.leaseReads = switches.leases == .on
+            options.settings.raft.leaseReads = runtimeOptions.leases == .on
             configuration.timing.apply(to: &options.settings)
             options.settings.storageStallLimit = configuration.storageStallLimit
             options.settings.snapshots = configuration.snapshots
             options.settings.featureLevel = configuration.featureLevel
             options.storage.lsm.seed = UInt64.random(in: .min ... .max)
-            options.storage.lsm.allocator = switches.allocator
+            options.storage.lsm.allocator = runtimeOptions.allocator
             options.storage.lsm.compression = configuration.compression
             options.storage.hashLog.seed = UInt64.random(in: .min ... .max)
-            options.storage.hashLog.allocator = switches.allocator
+            options.storage.hashLog.allocator = runtimeOptions.allocator
             if cluster.hasRemoved(directory.member) { return removal(from: cluster.id) }
             guard var member = cluster.members.first(where: { $0.id == directory.member.id }) else {
                 return .refused("this node is not a member of the cluster that formed")

@@ -17,8 +17,8 @@ func serverTargets() -> [FuzzTarget] {
         FuzzTarget(name: "resp") { mutator in
             let bytes = respStream(&mutator)
             let whole = parse([bytes])
-            let pieces = parse(cut(bytes, &mutator))
-            precondition(whole.commands == pieces.commands && whole.error == pieces.error, "cuts change the meaning")
+            let chunks = parse(cut(bytes, &mutator))
+            precondition(whole.commands == chunks.commands && whole.error == chunks.error, "cuts change the meaning")
             if whole.commands.isEmpty { throw Refused() }
         },
         FuzzTarget(name: "resp-connection") { mutator in try talk(&mutator) },
@@ -60,8 +60,8 @@ func serverTargets() -> [FuzzTarget] {
             }
             if mutator.chance(1, in: 2) { mutator.reshape(&bytes, donor: bytes) }
             let whole = frames([bytes])
-            let pieces = frames(cut(bytes, &mutator))
-            precondition(whole.frames == pieces.frames && whole.isRefused == pieces.isRefused)
+            let chunks = frames(cut(bytes, &mutator))
+            precondition(whole.frames == chunks.frames && whole.isRefused == chunks.isRefused)
             if whole.isRefused { throw Refused() }
         },
         FuzzTarget(name: "handshake") { mutator in try shakeHands(&mutator) },
@@ -123,11 +123,11 @@ private func respStream(_ mutator: inout Mutator) -> [UInt8] {
     return bytes
 }
 
-private func parse(_ pieces: [[UInt8]]) -> (commands: [[[UInt8]]], error: RESPProtocolError?) {
+private func parse(_ chunks: [[UInt8]]) -> (commands: [[[UInt8]]], error: RESPProtocolError?) {
     var parser = RESPParser()
     var commands: [[[UInt8]]] = []
-    for piece in pieces {
-        parser.append(ByteBuffer(bytes: piece))
+    for chunk in chunks {
+        parser.append(ByteBuffer(bytes: chunk))
         do throws(RESPProtocolError) {
             while try parser.parse() {
                 commands.append((0..<parser.argumentCount).map { parser.argument($0) })
@@ -187,8 +187,8 @@ private func talk(_ mutator: inout Mutator) throws {
         service: NoStore(), status: NoNode(), mailbox: CompletionMailbox(eventLoop: loop), id: 1)
     try channel.pipeline.syncOperations.addHandler(connection)
     try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-    for piece in cut(bytes, &mutator) where channel.isActive {
-        _ = try? channel.writeInbound(ByteBuffer(bytes: piece))
+    for chunk in cut(bytes, &mutator) where channel.isActive {
+        _ = try? channel.writeInbound(ByteBuffer(bytes: chunk))
         loop.run()
     }
     channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
@@ -202,11 +202,11 @@ private func talk(_ mutator: inout Mutator) throws {
 
 // MARK: - Peers
 
-private func frames(_ pieces: [[UInt8]]) -> (frames: [[UInt8]], isRefused: Bool) {
+private func frames(_ chunks: [[UInt8]]) -> (frames: [[UInt8]], isRefused: Bool) {
     var cutter = PeerFrameCutter(frameBytesMax: PeerLimits.helloBytesMax)
     var frames: [[UInt8]] = []
-    for piece in pieces {
-        var buffer = ByteBuffer(bytes: piece)
+    for chunk in chunks {
+        var buffer = ByteBuffer(bytes: chunk)
         do {
             while let frame = try cutter.next(&buffer) { frames.append(frame) }
         } catch {

@@ -20,15 +20,15 @@ func streamTargets() -> [FuzzTarget] {
 
 /// Random pieces of a stream.
 func cut(_ bytes: [UInt8], _ mutator: inout Mutator) -> [[UInt8]] {
-    var pieces: [[UInt8]] = []
+    var fragments: [[UInt8]] = []
     var rest = bytes[...]
     let most = mutator.chance(1, in: 3) ? 3 : 40
     while !rest.isEmpty {
-        let piece = rest.prefix(1 + mutator.below(most))
-        pieces.append(Array(piece))
-        rest = rest.dropFirst(piece.count)
+        let fragment = rest.prefix(1 + mutator.below(most))
+        fragments.append(Array(fragment))
+        rest = rest.dropFirst(fragment.count)
     }
-    return pieces
+    return fragments
 }
 
 private func framed(_ frame: [UInt8]) -> [UInt8] {
@@ -66,8 +66,8 @@ private func admit(_ mutator: inout Mutator) throws {
             directory: directory, inbox: inbox, snapshots: SnapshotReceivers(inbox: inbox, logger: logger),
             logger: logger))
     try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-    for piece in cut(stream, &mutator) where channel.isActive {
-        _ = try? channel.writeInbound(ByteBuffer(bytes: piece))
+    for fragment in cut(stream, &mutator) where channel.isActive {
+        _ = try? channel.writeInbound(ByteBuffer(bytes: fragment))
         loop.run()
     }
     let isRefused = !channel.isActive
@@ -123,9 +123,9 @@ private func receive(_ mutator: inout Mutator) throws {
         log.hasEnded.store(true, ordering: .releasing)
     }
     while !rest.isEmpty {
-        let piece = Array(rest.prefix(1 + mutator.below(mutator.chance(1, in: 2) ? 60 : 4000)))
+        let fragment = Array(rest.prefix(1 + mutator.below(mutator.chance(1, in: 2) ? 60 : 4000)))
         // One that has refused the stream reads no more; all of it has room in the socket.
-        let count = send(descriptors[0], piece, piece.count, Int32(MSG_NOSIGNAL))
+        let count = send(descriptors[0], fragment, fragment.count, Int32(MSG_NOSIGNAL))
         if count <= 0 { break }
         rest = rest.dropFirst(count)
     }

@@ -111,10 +111,10 @@ import Testing
         let plans = try LabOptions.parse(["--fault", "kill,disk-stall,power-loss,disk-stall=20"])
             .plans(.failover, command: [])
         #expect(plans.map(\.fault) == [.kill, .diskStall])
-        #expect(plans[0].switches == ["--fault", "power-loss,disk-stall=20"])
-        #expect(plans[1].switches == ["--fault", "power-loss,disk-stall=20,disk-control"])
+        #expect(plans[0].serverArguments == ["--fault", "power-loss,disk-stall=20"])
+        #expect(plans[1].serverArguments == ["--fault", "power-loss,disk-stall=20,disk-control"])
         let suite = try LabOptions.parse(["--fault", "disk-stall"]).plans(.main, command: [])
-        #expect(suite.map(\.switches) == [["--fault", "disk-stall"]])
+        #expect(suite.map(\.serverArguments) == [["--fault", "disk-stall"]])
     }
 
     @Test func partitionsBringTheProxyAlong() throws {

@@ -28,7 +28,7 @@ struct StorageCommandTests {
         #expect(plan.reads == 1000 && plan.writes == 1000)
     }
 
-    @Test func switchesAreTakenAndCheckedByTheirWords() throws {
+    @Test func optionValuesAreParsedAndChecked() throws {
         let plan = try parse("storage fillrandom --io uring --allocator=jemalloc --engine hashlog").plan()
         #expect(plan.io == .uring && plan.allocator == .jemalloc && plan.engine == .hashlog)
         for wrong in ["--io aio", "--allocator mimalloc", "--engine btree"] {

@@ -158,7 +158,7 @@ import Testing
                 format: json
             """, isYAML: true)
         #expect(found.id == "node1" && found.address.port == 1 && found.isJoining && found.peerPort == 4)
-        #expect(found.peers.map(\.description) == ["127.0.0.1:2", "host:3"] && found.switches.leases == .on)
+        #expect(found.peers.map(\.description) == ["127.0.0.1:2", "host:3"] && found.runtimeOptions.leases == .on)
         #expect(found.logLevel == .debug && found.logFormat == .json)
         #expect(try file(#"{"strata": {"id": "a"}}"#, isYAML: true).id == "a", "JSON is YAML too")
     }

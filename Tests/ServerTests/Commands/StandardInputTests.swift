@@ -5,13 +5,13 @@ import Testing
 @testable import Server
 
 @Suite struct StandardInputTests {
-    private func lines(_ pieces: [String]) async throws -> [String] {
+    private func lines(_ chunks: [String]) async throws -> [String] {
         let pipe = Pipe()
         let input = StandardInput(descriptor: pipe.fileHandleForReading.fileDescriptor)
         let writer = pipe.fileHandleForWriting
         let writing = Task.detached {
-            for piece in pieces {
-                try writer.write(contentsOf: Data(piece.utf8))
+            for chunk in chunks {
+                try writer.write(contentsOf: Data(chunk.utf8))
                 try await Task.sleep(for: .milliseconds(2))
             }
             try writer.close()
@@ -30,8 +30,8 @@ import Testing
         (["\n\na\n"], ["", "", "a"]),
         (["a", "b\nc", "\n", "\nd"], ["ab", "c", "", "d"]),
     ])
-    func cutAnywhere(_ pieces: [String], _ expected: [String]) async throws {
-        let received = try await lines(pieces)
+    func cutAnywhere(_ chunks: [String], _ expected: [String]) async throws {
+        let received = try await lines(chunks)
         #expect(received == expected)
     }
 

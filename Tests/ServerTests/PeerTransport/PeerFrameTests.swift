@@ -21,13 +21,13 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3, 5, 64, 4096])
-    func piecesOfAnySize(size: Int) throws {
+    func chunksOfAnySize(size: Int) throws {
         var cutter = PeerFrameCutter()
         var received: [[UInt8]] = []
         var stream = stream
         while stream.readableBytes > 0 {
-            guard var piece = stream.readSlice(length: min(size, stream.readableBytes)) else { break }
-            while let frame = try cutter.next(&piece) { received.append(frame) }
+            guard var chunk = stream.readSlice(length: min(size, stream.readableBytes)) else { break }
+            while let frame = try cutter.next(&chunk) { received.append(frame) }
         }
         #expect(received == frames)
     }

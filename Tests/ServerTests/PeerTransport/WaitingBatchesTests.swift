@@ -18,7 +18,7 @@ import Testing
         return writer.bytes
     }
 
-    private static var beat: [UInt8] {
+    private static var heartbeat: [UInt8] {
         var writer = ByteWriter()
         PeerCodec.encodeHeartbeat(into: &writer)
         return writer.bytes
@@ -38,9 +38,9 @@ import Testing
 
     @Test(arguments: [Message.Kind.heartbeat, .heartbeatResponse])
     func theNewestHeartbeatStandsForThoseBefore(kind: Message.Kind) {
-        let beats = (1...200).map { Self.batch([(kind, 1), (kind, 2)], context: $0) }
-        #expect(Self.queue(beats) == [beats[199]])
-        #expect(Self.queue(Array(repeating: Self.beat, count: 200)) == [Self.beat])
+        let heartbeats = (1...200).map { Self.batch([(kind, 1), (kind, 2)], context: $0) }
+        #expect(Self.queue(heartbeats) == [heartbeats[199]])
+        #expect(Self.queue(Array(repeating: Self.heartbeat, count: 200)) == [Self.heartbeat])
     }
 
     @Test func heartbeatsOfOtherGroupsAndOtherMessagesStay() {

@@ -22,9 +22,9 @@ import Testing
         var commands: [[[UInt8]]] = []
         var rest = bytes[...]
         while !rest.isEmpty {
-            let piece = rest.prefix(Int.random(in: 1...40, using: &random))
-            rest = rest.dropFirst(piece.count)
-            parser.append(ByteBuffer(bytes: piece))
+            let chunk = rest.prefix(Int.random(in: 1...40, using: &random))
+            rest = rest.dropFirst(chunk.count)
+            parser.append(ByteBuffer(bytes: chunk))
             if Bool.random(using: &random) { try take(&parser, into: &commands) }
         }
         try take(&parser, into: &commands)

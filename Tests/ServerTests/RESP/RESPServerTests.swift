@@ -260,7 +260,7 @@ import Testing
     @Test func pipelinedWritesToOneKeyDoNotWaitForEachOther() async throws {
         let store = FakeStore()
         try await withServer(store) { port, _ in
-            store.freeze()
+            store.stall()
             let client = try LoopbackClient(port: port)
             try await client.send((0..<16).map { "SET k \($0)\r\n" }.joined() + "INCR k\r\nDELETE x\r\nGET k\r\n")
             while store.callCount < 18 { await Task.yield() }
@@ -318,7 +318,7 @@ import Testing
     @Test func aSlowStoreStopsTheReading() async throws {
         let store = FakeStore()
         try await withServer(store) { port, _ in
-            store.freeze()
+            store.stall()
             let client = try LoopbackClient(port: port)
             let count = RESPLimits.pipelinedRequestsMax + 500
             try await client.send((0..<count).map { "SET k\($0) v\r\n" }.joined())

@@ -85,7 +85,8 @@ import Testing
         let disk = HeldTables()
         var logger = Logger(label: "test")
         logger.logLevel = .critical
-        let runtime = NodeRuntime(logger: logger, metrics: NodeMetrics(switches: Switches()), fileSystem: disk)
+        let runtime = NodeRuntime(
+            logger: logger, metrics: NodeMetrics(runtimeOptions: RuntimeOptions()), fileSystem: disk)
         let member = Member(name: "node1", incarnation: "1", address: "127.0.0.1:1")
         try disk.createDirectory("data")
         var options = Node.Options(directory: "data", seed: 1)

@@ -17,8 +17,8 @@ final class FakeStore: KeyValueService {
         var readsInFlightMost = 0
         var callCount = 0
         var sequences: [WriteSequence] = []
-        var isFrozen = false
-        var frozen: [@Sendable () -> Void] = []
+        var isStalled = false
+        var stalled: [@Sendable () -> Void] = []
     }
 
     private let state = Mutex(State())
@@ -51,15 +51,15 @@ final class FakeStore: KeyValueService {
     var readsInFlightMost: Int { state.withLock { $0.readsInFlightMost } }
 
     /// From here on requests are taken and not answered, until `thaw`.
-    func freeze() {
-        state.withLock { $0.isFrozen = true }
+    func stall() {
+        state.withLock { $0.isStalled = true }
     }
 
     func thaw() {
         let held = state.withLock { state in
-            state.isFrozen = false
-            defer { state.frozen = [] }
-            return state.frozen
+            state.isStalled = false
+            defer { state.stalled = [] }
+            return state.stalled
         }
         for work in held { work() }
     }
@@ -144,12 +144,12 @@ final class FakeStore: KeyValueService {
                 queue.asyncAfter(deadline: .now() + .milliseconds(milliseconds), execute: work)
             }
         }
-        let isFrozen = state.withLock { state in
+        let isStalled = state.withLock { state in
             state.callCount += 1
-            if state.isFrozen { state.frozen.append(run) }
-            return state.isFrozen
+            if state.isStalled { state.stalled.append(run) }
+            return state.isStalled
         }
-        if !isFrozen { run() }
+        if !isStalled { run() }
     }
 
     private static func problem(_ key: [UInt8], _ valueBytes: Int) -> RequestError? {

@@ -224,7 +224,7 @@ import Testing
         #expect(throws: StorageError.self) { try store.flush() }
     }
 
-    @Test func theIndexGrowsAndShrinksInPieces() throws {
+    @Test func theIndexGrowsAndShrinksInChunks() throws {
         var index = try KeyIndex(source: PageSource(.system))
         var random = SeededRandom(seed: 3)
         var model: [UInt64: UInt32] = [:]

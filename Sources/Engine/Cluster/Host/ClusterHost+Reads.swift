@@ -9,7 +9,7 @@ extension ClusterHost {
             return request.completion(.failure(error))
         }
         if case .heard(let bound) = request.mode, group.core.role != .leader {
-            return serve(request, heardWithin: bound, by: group)
+            return serve(request, stalenessBound: bound, by: group)
         }
         if lacksEntries(group) {
             return request.completion(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
@@ -20,7 +20,7 @@ extension ClusterHost {
 
     /// Serves a bounded-staleness read. A sleeping group is equal on all members while the leader's node lives, so
     /// contact with that node is enough.
-    private func serve(_ request: ReadRequest, heardWithin bound: UInt64, by group: Group) {
+    private func serve(_ request: ReadRequest, stalenessBound bound: UInt64, by group: Group) {
         group.contact.update(applied: group.applier.applied)
         var last = group.contact.last
         // A pause resets every peer's last contact, so only later contact counts.

@@ -179,7 +179,7 @@ extension ClusterHost {
         case .raft(let id, let message, let frames): receive(message, frames, of: id, from: peer)
         case .forward(let forward): accept(forward, from: peer)
         case .forwardResult(let result): finish(result)
-        case .beat: break
+        case .heartbeat: break
         case .echo(let echo): receive(echo, from: peer)
         case .snapshot(let message): group(message.group)?.receive(message, from: peer)
         case .transfer(let request): accept(request)

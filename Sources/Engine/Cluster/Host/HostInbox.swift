@@ -82,7 +82,7 @@ public struct ReceivedMessages: Sendable {
 
     /// Says that the peer is alive, and nothing else.
     fileprivate var isOnlySignOfLife: Bool {
-        messages?.allSatisfy { if case .beat = $0 { true } else { false } } ?? false
+        messages?.allSatisfy { if case .heartbeat = $0 { true } else { false } } ?? false
     }
 }
 

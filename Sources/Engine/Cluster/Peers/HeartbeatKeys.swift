@@ -9,7 +9,7 @@ public struct HeartbeatKey: Hashable, Sendable {
     private var kind: UInt8
     private var group: UInt64
 
-    private static let beat = HeartbeatKey(kind: 0, group: 0)
+    private static let heartbeat = HeartbeatKey(kind: 0, group: 0)
 
     /// Returns the keys of a batch that holds only heartbeats and their responses; nil for any other batch.
     ///
@@ -19,8 +19,8 @@ public struct HeartbeatKey: Hashable, Sendable {
         var keys: Set<HeartbeatKey> = []
         while !reader.isAtEnd {
             guard let body = reader.readCounted() else { return nil }
-            if PeerCodec.isBeat(body) {
-                keys.insert(.beat)
+            if PeerCodec.isHeartbeat(body) {
+                keys.insert(.heartbeat)
             } else {
                 guard let (kind, group) = PeerCodec.heartbeat(body) else { return nil }
                 keys.insert(HeartbeatKey(kind: kind.rawValue, group: group.rawValue))

@@ -7,26 +7,26 @@ import SegmentedLog
 /// Encoded messages for one peer on one lane, in parts that follow each other on the wire.
 public struct PeerBatch: Sendable {
     /// The parts, in wire order.
-    public let pieces: [[UInt8]]
+    public let chunks: [[UInt8]]
     /// The total size of the parts in bytes.
     public let byteCount: Int
 
     /// Creates a batch with a single part.
     public init(_ bytes: [UInt8]) {
-        self.init(pieces: [bytes])
+        self.init(chunks: [bytes])
     }
 
-    init(pieces: [[UInt8]]) {
-        self.pieces = pieces
-        byteCount = pieces.reduce(0) { $0 + $1.count }
+    init(chunks: [[UInt8]]) {
+        self.chunks = chunks
+        byteCount = chunks.reduce(0) { $0 + $1.count }
     }
 
     /// The batch as one array. Copies if there are several parts.
     public var joined: [UInt8] {
-        if pieces.count == 1 { return pieces[0] }
+        if chunks.count == 1 { return chunks[0] }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(byteCount)
-        for piece in pieces { bytes.append(contentsOf: piece) }
+        for chunk in chunks { bytes.append(contentsOf: chunk) }
         return bytes
     }
 }
@@ -36,12 +36,12 @@ struct PeerBatchWriter {
     /// Smaller frames are copied, because a separate part would cost more.
     static let referencedBytesMin = 4096
 
-    private var pieces: [[UInt8]] = []
-    private var pieceBytes = 0
-    /// The bytes that follow `pieces`.
+    private var chunks: [[UInt8]] = []
+    private var chunkBytes = 0
+    /// The bytes that follow `chunks`.
     var end = ByteWriter()
 
-    var byteCount: Int { pieceBytes + end.bytes.count }
+    var byteCount: Int { chunkBytes + end.bytes.count }
     var isEmpty: Bool { byteCount == 0 }
 
     /// Adds a message of a group with the frames of its entries.
@@ -51,16 +51,16 @@ struct PeerBatchWriter {
             return
         }
         PeerCodec.encodeHead(of: message, group: group, frameBytes: frames.byteCount, into: &end)
-        pieceBytes += end.bytes.count + frames.byteCount
-        pieces.append(end.bytes)
-        pieces.append(frames.bytes)
+        chunkBytes += end.bytes.count + frames.byteCount
+        chunks.append(end.bytes)
+        chunks.append(frames.bytes)
         end = ByteWriter()
     }
 
     /// Returns the batch and resets the writer.
     mutating func take() -> PeerBatch {
-        if !end.bytes.isEmpty { pieces.append(end.bytes) }
+        if !end.bytes.isEmpty { chunks.append(end.bytes) }
         defer { self = PeerBatchWriter() }
-        return PeerBatch(pieces: pieces)
+        return PeerBatch(chunks: chunks)
     }
 }

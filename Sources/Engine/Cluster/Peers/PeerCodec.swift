@@ -11,7 +11,7 @@ enum PeerMessage {
     case forward(ForwardedProposal)
     case forwardResult(ForwardedResult)
     /// The sender's node is alive; it says nothing about any group.
-    case beat
+    case heartbeat
     case echo(Echo)
     case snapshot(SnapshotMessage)
     case transfer(TransferRequest)
@@ -59,7 +59,7 @@ struct ForwardedResult {
 
 enum PeerCodec {
     private enum Tag: UInt8 {
-        case raft = 1, forward = 2, forwardResult = 3, beat = 4, transfer = 5, leads = 6, snapshot = 8
+        case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
     }
 
     static func encode(
@@ -136,7 +136,7 @@ enum PeerCodec {
 
     static func encodeHeartbeat(into writer: inout ByteWriter) {
         let start = writer.reserveLength()
-        writer.write(Tag.beat.rawValue)
+        writer.write(Tag.heartbeat.rawValue)
         writer.fillLength(from: start)
     }
 
@@ -155,7 +155,9 @@ enum PeerCodec {
         writer.fillLength(from: start)
     }
 
-    static func isBeat(_ body: ArraySlice<UInt8>) -> Bool { body.count == 1 && body.first == Tag.beat.rawValue }
+    static func isHeartbeat(_ body: ArraySlice<UInt8>) -> Bool {
+        body.count == 1 && body.first == Tag.heartbeat.rawValue
+    }
 
     /// The kind and the group of a heartbeat or of its answer; nil for every other message.
     static func heartbeat(_ body: ArraySlice<UInt8>) -> (kind: Message.Kind, group: GroupID)? {
@@ -214,8 +216,8 @@ enum PeerCodec {
             let text = String(decoding: body[reader.position...], as: UTF8.self)
             return .forwardResult(
                 ForwardedResult(request: request, result: .failure(RequestError(code: code, text: text))))
-        case .beat:
-            return reader.isAtEnd ? .beat : nil
+        case .heartbeat:
+            return reader.isAtEnd ? .heartbeat : nil
         case .snapshot:
             return SnapshotMessage(&reader).map { .snapshot($0) }
         case .transfer:

@@ -13,10 +13,10 @@ public final class GroupBackup: Sendable {
     /// The name of the file with a partition's log, a sequence of `u32 length | frames`.
     public static let framesName = "frames"
     /// The maximum size of a chunk.
-    public static let pieceBytes = 1 << 20
+    public static let chunkBytes = 1 << 20
 
     /// A chunk of a file. The chunks of each file arrive in order.
-    public struct Piece: Sendable {
+    public struct Chunk: Sendable {
         /// The file's name.
         public var file: String
         /// The file's next bytes.
@@ -84,9 +84,9 @@ public final class GroupBackup: Sendable {
     /// Reads the next chunk; nil at the end.
     /// - Throws: `SnapshotFailure` if a file is unreadable or damaged, or if retention removed unread entries. In the
     ///   last case, restart the backup.
-    public func next() throws(SnapshotFailure) -> Piece? {
+    public func next() throws(SnapshotFailure) -> Chunk? {
         let result = progress.withLock { progress in
-            Result { () throws(SnapshotFailure) -> Piece? in
+            Result { () throws(SnapshotFailure) -> Chunk? in
                 if let file = progress.files.first { return try readFile(file, &progress) }
                 return try readFrames(&progress)
             }
@@ -94,8 +94,8 @@ public final class GroupBackup: Sendable {
         return try result.get()
     }
 
-    private func readFile(_ file: SnapshotManifest.File, _ progress: inout Progress) throws(SnapshotFailure) -> Piece {
-        let count = Int(min(UInt64(Self.pieceBytes), file.byteCount - progress.position))
+    private func readFile(_ file: SnapshotManifest.File, _ progress: inout Progress) throws(SnapshotFailure) -> Chunk {
+        let count = Int(min(UInt64(Self.chunkBytes), file.byteCount - progress.position))
         let bytes: [UInt8]
         do throws(FileIOError) {
             bytes = try fileSystem.open("\(folder ?? "")/\(file.name)", .read).read(count: count, at: progress.position)
@@ -113,14 +113,14 @@ public final class GroupBackup: Sendable {
             progress.files.removeFirst()
             (progress.position, progress.checksum) = (0, 0)
         }
-        return Piece(file: file.name, bytes: bytes)
+        return Chunk(file: file.name, bytes: bytes)
     }
 
-    private func readFrames(_ progress: inout Progress) throws(SnapshotFailure) -> Piece? {
+    private func readFrames(_ progress: inout Progress) throws(SnapshotFailure) -> Chunk? {
         guard let next = progress.nextIndex else { return nil }
         if progress.frames.isEmpty, next <= lastIndex {
             do throws(SegmentedLogError) {
-                let batch = try log.read(from: next, through: lastIndex, maxBytes: Self.pieceBytes)
+                let batch = try log.read(from: next, through: lastIndex, maxBytes: Self.chunkBytes)
                 guard !batch.isEmpty else { throw SegmentedLogError(.outOfRange, "entry \(next) is not in the log") }
                 var writer = ByteWriter()
                 writer.write(counted: batch.bytes)
@@ -130,7 +130,7 @@ public final class GroupBackup: Sendable {
                 throw SnapshotFailure("\(error)")
             }
         }
-        let bytes = Array(progress.frames.prefix(Self.pieceBytes))
+        let bytes = Array(progress.frames.prefix(Self.chunkBytes))
         guard !bytes.isEmpty else {
             progress.finished.append(
                 .init(name: Self.framesName, byteCount: progress.position, checksum: progress.checksum))
@@ -140,7 +140,7 @@ public final class GroupBackup: Sendable {
         progress.frames = progress.frames.dropFirst(bytes.count)
         progress.position += UInt64(bytes.count)
         progress.checksum = Self.checksum(bytes, after: progress.checksum)
-        return Piece(file: Self.framesName, bytes: bytes)
+        return Chunk(file: Self.framesName, bytes: bytes)
     }
 
     private static func checksum(_ bytes: [UInt8], after checksum: UInt32) -> UInt32 {

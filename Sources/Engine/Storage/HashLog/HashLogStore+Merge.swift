@@ -37,7 +37,7 @@ extension HashLogStore {
             if maintenance.merge == nil { maintenance.merge = try startMerge() }
             guard var job = maintenance.merge else { return }
             if job.current < job.victims.count {
-                try copyPiece(&job)
+                try copyChunk(&job)
                 maintenance.merge = job
             } else {
                 let isEmpty = job.outputBytes == UInt64(DataFile.headerBytes)
@@ -128,7 +128,7 @@ extension HashLogStore {
     }
 
     /// Copies the live records of one input chunk, then updates the index. An error leaves `job` unchanged.
-    private func copyPiece(_ job: inout MergeJob) throws(StorageError) {
+    private func copyChunk(_ job: inout MergeJob) throws(StorageError) {
         let victim = job.victims[job.current]
         guard let input = state.withLock({ $0.files[victim] }) else {
             preconditionFailure("inputs stay until the merge is published")

@@ -132,10 +132,10 @@ public enum StorageInspection {
         var sum: UInt32 = 0
         while true {
             let from = position
-            let piece = try disk { () throws(FileIOError) in try file.read(count: 1 << 20, at: from) }
-            if piece.isEmpty { break }
-            sum = strata_crc32c(sum, piece, piece.count)
-            position += UInt64(piece.count)
+            let chunk = try disk { () throws(FileIOError) in try file.read(count: 1 << 20, at: from) }
+            if chunk.isEmpty { break }
+            sum = strata_crc32c(sum, chunk, chunk.count)
+            position += UInt64(chunk.count)
         }
         guard position == bytes, sum == checksum else {
             throw .corruption(

@@ -42,7 +42,7 @@ extension LSMStore {
         do throws(StorageError) {
             for read in reads { memory.append(try BlockBuffer.memory(for: read.handle, read.table.allocator)) }
         } catch {
-            for piece in memory { UnsafeRawBufferPointer(piece).freeBlock() }
+            for chunk in memory { UnsafeRawBufferPointer(chunk).freeBlock() }
             throw error
         }
         var operations = zip(reads, memory).map { read, memory in

@@ -11,7 +11,7 @@ enum PeerFrames {
     static func frame(_ batch: PeerBatch, allocator: ByteBufferAllocator) -> ByteBuffer {
         var buffer = allocator.buffer(capacity: batch.byteCount + 4)
         buffer.writeInteger(UInt32(batch.byteCount), endianness: .little)
-        for piece in batch.pieces { buffer.writeBytes(piece) }
+        for chunk in batch.chunks { buffer.writeBytes(chunk) }
         return buffer
     }
 }

@@ -133,7 +133,7 @@ extension Caller {
     fileprivate func countedBytes(of message: some Sendable) -> Int {
         guard authenticator.limits.countsBytes else { return 0 }
         if let batches = message as? Strata_V1_RecordBatches { return batches.recordBatches.count }
-        if let piece = message as? Strata_V1_GroupPiece { return piece.data.count }
+        if let chunk = message as? Strata_V1_GroupPiece { return chunk.data.count }
         let bytes: [UInt8]? = try? (message as? any SwiftProtobuf.Message)?.serializedBytes()
         return bytes?.count ?? 0
     }

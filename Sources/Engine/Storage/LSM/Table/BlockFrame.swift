@@ -108,7 +108,7 @@ struct BlockBuffer: ~Copyable, @unchecked Sendable {
     ) throws(StorageError) -> UnsafeMutableRawBufferPointer {
         do throws(MemoryError) {
             return UnsafeMutableRawBufferPointer(
-                start: try MemoryPiece.allocate(bytes: bytes, from: allocator), count: bytes)
+                start: try MemoryAllocation.allocate(bytes: bytes, from: allocator), count: bytes)
         } catch {
             throw StorageError(error)
         }
@@ -196,12 +196,12 @@ extension UnsafeRawBufferPointer {
     /// Gives back a block's memory, which ``BlockBuffer`` took.
     func freeBlock() {
         // A block has at least its header, so it has a base.
-        MemoryPiece.free(UnsafeMutableRawPointer(mutating: baseAddress!))
+        MemoryAllocation.free(UnsafeMutableRawPointer(mutating: baseAddress!))
     }
 
     /// Where a block's memory came from.
-    var blockAllocator: AllocatorKind { MemoryPiece.allocator(of: baseAddress!) }
+    var blockAllocator: AllocatorKind { MemoryAllocation.allocator(of: baseAddress!) }
 
     /// The bytes that the block occupies in its allocator.
-    var blockHeldBytes: Int { MemoryPiece.heldBytes(baseAddress!) }
+    var blockHeldBytes: Int { MemoryAllocation.heldBytes(baseAddress!) }
 }

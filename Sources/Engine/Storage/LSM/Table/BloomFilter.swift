@@ -25,8 +25,8 @@ enum BloomFilter {
         let probes = probes(bitsPerKey: bitsPerKey)
         var output = [UInt8](repeating: 0, count: Int(lines) * lineBytes)
         output.withUnsafeMutableBytes { bytes in
-            for piece in hashes.pieces {
-                for hash in piece {
+            for chunk in hashes.chunks {
+                for hash in chunk {
                     let start = line(hash, lines: lines) &* lineBytes
                     var probe = UInt32(truncatingIfNeeded: hash)
                     for _ in 0..<probes {

@@ -2,12 +2,12 @@
 // size of its content while it doubles.
 
 struct KeyHashes {
-    /// Every chunk except the last holds `pieceCount` hashes.
-    private(set) var pieces: [[UInt64]] = []
+    /// Every chunk except the last holds `chunkCount` hashes.
+    private(set) var chunks: [[UInt64]] = []
     private(set) var count = 0
 
     /// 512 KiB.
-    private static let pieceCount = 1 << 16
+    private static let chunkCount = 1 << 16
 
     init() {}
 
@@ -16,11 +16,11 @@ struct KeyHashes {
     }
 
     mutating func append(_ hash: UInt64) {
-        if count % Self.pieceCount == 0 {
-            pieces.append([])
-            pieces[pieces.count - 1].reserveCapacity(Self.pieceCount)
+        if count % Self.chunkCount == 0 {
+            chunks.append([])
+            chunks[chunks.count - 1].reserveCapacity(Self.chunkCount)
         }
-        pieces[pieces.count - 1].append(hash)
+        chunks[chunks.count - 1].append(hash)
         count &+= 1
     }
 }

@@ -3,7 +3,7 @@ import IOBackend
 import Memory
 import Storage
 
-struct Switches: Sendable {
+struct RuntimeOptions: Sendable {
     /// The disk I/O backend.
     var io = IOBackendKind.posix
     var allocator = AllocatorKind.arena
@@ -13,7 +13,7 @@ struct Switches: Sendable {
     /// The injected disk faults, if any.
     var fault: String?
     /// Leases for `consistency=lease`; the same on all nodes of a cluster.
-    var leases = LeaseSwitch.off
+    var leases = LeaseMode.off
     /// The durability guarantee of an acknowledged write.
     var durability = "quorum-fsync"
 
@@ -28,6 +28,6 @@ struct Switches: Sendable {
 
 /// Whether members promise their leader not to vote for another node during a lease, so that the leader can serve reads
 /// locally. Delays failover by up to the lease's duration.
-enum LeaseSwitch: String, Sendable, CaseIterable {
+enum LeaseMode: String, Sendable, CaseIterable {
     case off, on
 }

@@ -4,62 +4,64 @@ import Testing
 @testable import Memory
 
 /// Counters belong to the process, and other suites allocate too: each of these tests has a process of its own.
-@Suite struct MemoryPieceTests {
-    @Test func piecesAreDisjointAndKeepTheirContent() async {
+@Suite struct MemoryAllocationTests {
+    @Test func allocationsAreDisjointAndKeepTheirContent() async {
         await #expect(processExitsWith: .success) {
-            for kind in AllocatorKind.allCases { try MemoryPieceTests.fillAndFree(kind) }
+            for kind in AllocatorKind.allCases { try MemoryAllocationTests.fillAndFree(kind) }
         }
     }
 
     private static func fillAndFree(_ kind: AllocatorKind) throws {
         _ = try PageSource(kind)
         let before = MemoryCounters.shared.read(kind, .block)
-        var pieces: [(address: UnsafeMutableRawPointer, bytes: Int)] = []
+        var allocations: [(address: UnsafeMutableRawPointer, bytes: Int)] = []
         for number in 0..<600 {
             // Every seventh is larger than a slab's pieces; some are freed in between.
             let bytes = number % 7 == 6 ? 40_000 + number * 100 : 1 + number * 37 % 9000
-            let address = try MemoryPiece.allocate(bytes: bytes, from: kind)
-            #expect(Int(bitPattern: address) % MemoryPiece.alignment == 0)
-            #expect(MemoryPiece.heldBytes(address) >= bytes && MemoryPiece.allocator(of: address) == kind)
+            let address = try MemoryAllocation.allocate(bytes: bytes, from: kind)
+            #expect(Int(bitPattern: address) % MemoryAllocation.alignment == 0)
+            #expect(MemoryAllocation.heldBytes(address) >= bytes && MemoryAllocation.allocator(of: address) == kind)
             address.initializeMemory(as: UInt8.self, repeating: UInt8(truncatingIfNeeded: number), count: bytes)
-            pieces.append((address, bytes))
+            allocations.append((address, bytes))
             if number % 3 == 2 {
-                let gone = pieces.remove(at: number * 31 % pieces.count)
-                MemoryPiece.free(gone.address)
+                let gone = allocations.remove(at: number * 31 % allocations.count)
+                MemoryAllocation.free(gone.address)
             }
         }
-        let live = pieces.reduce(0) { $0 + MemoryPiece.heldBytes($1.address) }
+        let live = allocations.reduce(0) { $0 + MemoryAllocation.heldBytes($1.address) }
         #expect(MemoryCounters.shared.read(kind, .block).live - before.live == live)
-        for piece in pieces {
-            let first = piece.address.load(as: UInt8.self)
-            let isWhole = UnsafeRawBufferPointer(start: piece.address, count: piece.bytes).allSatisfy { $0 == first }
+        for allocation in allocations {
+            let first = allocation.address.load(as: UInt8.self)
+            let isWhole = UnsafeRawBufferPointer(start: allocation.address, count: allocation.bytes).allSatisfy {
+                $0 == first
+            }
             #expect(isWhole)
-            MemoryPiece.free(piece.address)
+            MemoryAllocation.free(allocation.address)
         }
         #expect(MemoryCounters.shared.read(kind, .block).live == before.live)
         #expect(MemoryStatistics.all.contains { $0.allocator == kind && $0.use == .block })
     }
 
-    @Test func anArenaPieceIsUsedAgain() async {
-        await #expect(processExitsWith: .success) { try MemoryPieceTests.useAgain() }
+    @Test func anArenaAllocationIsUsedAgain() async {
+        await #expect(processExitsWith: .success) { try MemoryAllocationTests.useAgain() }
     }
 
     private static func useAgain() throws {
         let mapped = MemoryCounters.shared.read(.arena, .block).mapped
         for _ in 0..<2000 {
-            let piece = try MemoryPiece.allocate(bytes: 4104, from: .arena)
-            MemoryPiece.free(piece)
+            let allocation = try MemoryAllocation.allocate(bytes: 4104, from: .arena)
+            MemoryAllocation.free(allocation)
         }
         #expect(MemoryCounters.shared.read(.arena, .block).mapped - mapped <= PageSource.hugePageBytes)
         // A piece that fits its size well: a block of 4 KiB with its trailer costs 3 % more than itself.
-        let piece = try MemoryPiece.allocate(bytes: 4104, from: .arena)
-        #expect(MemoryPiece.heldBytes(piece) <= 4224)
-        MemoryPiece.free(piece)
+        let allocation = try MemoryAllocation.allocate(bytes: 4104, from: .arena)
+        #expect(MemoryAllocation.heldBytes(allocation) <= 4224)
+        MemoryAllocation.free(allocation)
     }
 
     @Test func pagesAreCountedByUse() async {
         await #expect(processExitsWith: .success) {
-            for kind in AllocatorKind.allCases { try MemoryPieceTests.countPages(kind) }
+            for kind in AllocatorKind.allCases { try MemoryAllocationTests.countPages(kind) }
         }
     }
 

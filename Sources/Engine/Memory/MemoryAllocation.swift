@@ -5,7 +5,7 @@ internal import CJemalloc
 internal import Synchronization
 
 /// Allocates chunks of memory that record their allocator. Any thread may free a chunk.
-public enum MemoryPiece {
+public enum MemoryAllocation {
     /// Alignment of everything handed out.
     public static let alignment = 64
     /// The size of the header before each chunk.
@@ -21,11 +21,11 @@ public enum MemoryPiece {
         let held: Int
         switch kind {
         case .arena:
-            held = PieceClasses.heldBytes(wanted)
-            base = try PieceClasses.take(held)
+            held = SizeClasses.heldBytes(wanted)
+            base = try SizeClasses.take(held)
         case .jemalloc:
-            held = nallocx(wanted, PageSource.jemallocPieceFlags)
-            base = held == 0 ? nil : mallocx(wanted, PageSource.jemallocPieceFlags)
+            held = nallocx(wanted, PageSource.jemallocAllocationFlags)
+            base = held == 0 ? nil : mallocx(wanted, PageSource.jemallocAllocationFlags)
             MemoryCounters.shared.add(.jemalloc, .block, live: 0, mapped: held)
         case .system:
             // Includes glibc's header and the average alignment padding.
@@ -40,31 +40,31 @@ public enum MemoryPiece {
         return base + headerBytes
     }
 
-    /// Frees a chunk from ``MemoryPiece/allocate(bytes:from:)``.
-    public static func free(_ piece: UnsafeMutableRawPointer) {
-        let base = piece - headerBytes
-        let held = heldBytes(piece)
-        let kind = allocator(of: piece)
+    /// Frees a chunk from ``MemoryAllocation/allocate(bytes:from:)``.
+    public static func free(_ allocation: UnsafeMutableRawPointer) {
+        let base = allocation - headerBytes
+        let held = heldBytes(allocation)
+        let kind = allocator(of: allocation)
         MemoryCounters.shared.add(kind, .block, live: -held, mapped: kind == .arena ? 0 : -held)
         switch kind {
-        case .arena: PieceClasses.give(base, held)
-        case .jemalloc: dallocx(base, PageSource.jemallocPieceFlags)
+        case .arena: SizeClasses.give(base, held)
+        case .jemalloc: dallocx(base, PageSource.jemallocAllocationFlags)
         case .system: __libc_free(base)
         }
     }
 
     /// Returns the bytes that a chunk occupies in its allocator, including rounding and header.
-    public static func heldBytes(_ piece: UnsafeRawPointer) -> Int {
-        (piece - headerBytes).load(fromByteOffset: heldOffset, as: Int.self)
+    public static func heldBytes(_ allocation: UnsafeRawPointer) -> Int {
+        (allocation - headerBytes).load(fromByteOffset: heldOffset, as: Int.self)
     }
 
     /// Returns the allocator that a chunk came from. Traps if the chunk's header is invalid.
-    public static func allocator(of piece: UnsafeRawPointer) -> AllocatorKind {
-        switch (piece - headerBytes).load(fromByteOffset: kindOffset, as: Int.self) {
+    public static func allocator(of allocation: UnsafeRawPointer) -> AllocatorKind {
+        switch (allocation - headerBytes).load(fromByteOffset: kindOffset, as: Int.self) {
         case number(.arena): .arena
         case number(.jemalloc): .jemalloc
         case number(.system): .system
-        case let other: preconditionFailure("memory that no allocator handed out was taken for a piece: \(other)")
+        case let other: preconditionFailure("memory that no allocator handed out was taken for an allocation: \(other)")
         }
     }
 
@@ -80,14 +80,14 @@ public enum MemoryPiece {
 
 /// The arena's slab allocator: huge pages split into size classes 64 bytes apart, with one free list per class. Slabs
 /// are never unmapped, because their chunks are soon reused. A request above the largest class gets its own mapping.
-private enum PieceClasses {
+private enum SizeClasses {
     private static let step = 64
-    private static let pieceBytesMax = 32 << 10
+    private static let allocationBytesMax = 32 << 10
 
     private struct State: @unchecked Sendable {
         // @unchecked: touched only with the lock held.
         /// The head of each class's free list. A free chunk's first word points to the next one.
-        var free = [UnsafeMutableRawPointer?](repeating: nil, count: pieceBytesMax / step + 1)
+        var free = [UnsafeMutableRawPointer?](repeating: nil, count: allocationBytesMax / step + 1)
         var slab: UnsafeMutableRawPointer?
         var slabLeft = 0
     }
@@ -95,20 +95,20 @@ private enum PieceClasses {
     private static let state = Mutex(State())
 
     static func heldBytes(_ wanted: Int) -> Int {
-        wanted > pieceBytesMax ? PageSource.mappedBytes(wanted) : (wanted + step - 1) / step * step
+        wanted > allocationBytesMax ? PageSource.mappedBytes(wanted) : (wanted + step - 1) / step * step
     }
 
     static func take(_ held: Int) throws(MemoryError) -> UnsafeMutableRawPointer? {
-        if held > pieceBytesMax {
+        if held > allocationBytesMax {
             guard let mapped = PageSource.map(bytes: held) else { return nil }
             MemoryCounters.shared.add(.arena, .block, live: 0, mapped: held)
             return mapped
         }
         return state.withLock { state -> UInt? in
             let place = held / step
-            if let piece = state.free[place] {
-                state.free[place] = piece.load(as: UnsafeMutableRawPointer?.self)
-                return UInt(bitPattern: piece)
+            if let allocation = state.free[place] {
+                state.free[place] = allocation.load(as: UnsafeMutableRawPointer?.self)
+                return UInt(bitPattern: allocation)
             }
             if state.slabLeft < held {
                 // The slab's remainder becomes one free chunk.
@@ -126,7 +126,7 @@ private enum PieceClasses {
     }
 
     static func give(_ base: UnsafeMutableRawPointer, _ held: Int) {
-        if held > pieceBytesMax {
+        if held > allocationBytesMax {
             MemoryCounters.shared.add(.arena, .block, live: 0, mapped: -held)
             return PageSource.unmap(base, bytes: held)
         }

@@ -1,0 +1,21 @@
+// Parses option values. The error for an unknown value lists the valid ones.
+import ArgumentParser
+import IOBackend
+import Memory
+import Storage
+
+enum OptionValue {
+    static func io(_ word: String) throws -> IOBackendKind { try parse("io", word) }
+    static func allocator(_ word: String) throws -> AllocatorKind { try parse("allocator", word) }
+    static func engine(_ word: String) throws -> StorageEngineKind { try parse("engine", word) }
+
+    private static func parse<Value: RawRepresentable & CaseIterable>(
+        _ name: String, _ word: String
+    ) throws -> Value where Value.RawValue == String {
+        guard let value = Value(rawValue: word) else {
+            let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ValidationError("'\(word)' is not a value of --\(name); take one of \(words)")
+        }
+        return value
+    }
+}
