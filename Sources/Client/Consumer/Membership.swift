@@ -52,8 +52,8 @@ final class Membership: Sendable {
         while !Task.isCancelled, !ownership.isClosed {
             if ownership.isOver { rejoin() }
             if ownership.hasRevoked {
-                // The next owner resumes at this commit. If the commit fails, some records are read twice.
-                try? await commit(includesCurrent: false)
+                // The next owner resumes at the last commit. Without this one, some records are read twice.
+                if options.commitInterval != nil { try? await commit(includesCurrent: false) }
                 ownership.dropRevoked()
             }
             await ownership.waitForReader(await sendHeartbeat())
