@@ -76,6 +76,9 @@ extension StrataClient {
     /// Appends records as one batch.
     ///
     /// Set `isIdempotent` if duplicates are acceptable. The call is then retried even if its outcome is unknown.
+    ///
+    /// This call stores a nil header value as an empty one, and a timestamp of 0 as the broker's time. A ``Producer``
+    /// encodes the batch itself and keeps both.
     public func produce(
         topic: String, partition: UInt32, records: [OutgoingRecord], acks: Acknowledgement = .quorum,
         isIdempotent: Bool = false
