@@ -196,7 +196,12 @@ struct ReadPlan: Sendable {
                 var reader = try batch.reader()
                 while let record = try reader.next() {
                     guard record.offset >= next else { continue }
-                    chunk.append(IncomingRecord(record, partition: partition))
+                    let incoming = IncomingRecord(record, partition: partition)
+                    chunk.append(incoming)
+                    for header in incoming.headers {
+                        bytes += MemoryLayout.stride(ofValue: header) + header.name.utf8.count
+                        bytes += header.value?.count ?? 0
+                    }
                     bytes += Self.recordOverhead + (record.key?.count ?? 0) + (record.value?.count ?? 0)
                     guard chunk.count == Self.chunkRecords || bytes >= Self.chunkBytes else { continue }
                     guard await feed.offer(chunk, bytes: bytes) else { return nil }
