@@ -3,6 +3,7 @@
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
+internal import SwiftProtobuf
 
 /// A partition that moves to other members.
 public struct ReplicaMove: Hashable, Sendable {
@@ -22,10 +23,8 @@ extension StrataClient {
     public func deleteTopic(_ name: String) async throws(ClientError) {
         var request = Strata_V1_DeleteTopicRequest()
         request.name = name
-        let message = request
-        let _: Strata_V1_DeleteTopicResponse = try await administer(isRepeatable: false) {
-            try await $0.deleteTopic(message, options: $1)
-        }
+        let _: Strata_V1_DeleteTopicResponse = try await administerOnce(
+            request, Strata_V1_Admin.Method.DeleteTopic.descriptor)
     }
 
     /// Raises a topic's number of partitions to `count`. Keys may land in other partitions from then on.
@@ -33,10 +32,8 @@ extension StrataClient {
         var request = Strata_V1_AddPartitionsRequest()
         request.name = topic
         request.count = count
-        let message = request
-        let _: Strata_V1_AddPartitionsResponse = try await administer(isRepeatable: false) {
-            try await $0.addPartitions(message, options: $1)
-        }
+        let _: Strata_V1_AddPartitionsResponse = try await administerOnce(
+            request, Strata_V1_Admin.Method.AddPartitions.descriptor)
     }
 
     /// Changes settings of a topic, and its replication factor.
@@ -107,17 +104,32 @@ extension StrataClient {
 
     private typealias Admin = Strata_V1_Admin.Client<CallTransport>
 
-    /// Asks one member after another.
-    /// - Parameter isRepeatable: doing it twice does no harm.
-    private func administer<Response: Sendable>(
-        isRepeatable: Bool = true, _ call: @escaping @Sendable (Admin, CallOptions) async throws -> Response
+    /// Asks one member after another, until the request may have been carried out.
+    private func administerOnce<Request: Message, Response: Message>(
+        _ request: Request, _ method: MethodDescriptor
     ) async throws(ClientError) -> Response {
-        try await retrying(first: nil, until: newDeadline, isRepeatable: isRepeatable) {
+        try await retrying(first: nil, until: newDeadline, isRepeatable: false) {
+            (address, options) async -> Attempt<Response> in
+            let sent = SentFlag()
+            do {
+                let connection = try self.pool.connection(to: address)
+                return .done(try await connection.once(request, method, options: options, sent: sent))
+            } catch {
+                return self.judge(error, from: address, wasSent: sent.isSet, isIdempotent: false)
+            }
+        }
+    }
+
+    /// Asks one member after another. The call must be safe to repeat.
+    private func administer<Response: Sendable>(
+        _ call: @escaping @Sendable (Admin, CallOptions) async throws -> Response
+    ) async throws(ClientError) -> Response {
+        try await retrying(first: nil, until: newDeadline) {
             (address, options) async -> Attempt<Response> in
             do {
                 return .done(try await call(Admin(wrapping: try self.pool.connection(to: address)), options))
             } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: isRepeatable)
+                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
             }
         }
     }

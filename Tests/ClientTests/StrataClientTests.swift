@@ -168,6 +168,14 @@ import Testing
         }
     }
 
+    @Test func aChangeThatWasNeverSentHasAKnownOutcome() async throws {
+        let client = try client(["127.0.0.1:1"], seconds: 1)
+        await expect(.unavailable) { try await client.deleteTopic("events") }
+        await expect(.unavailable) { try await client.addPartitions(to: "events", count: 2) }
+        await expect(.unavailable) { try await client.deleteGroup("readers") }
+        await client.close()
+    }
+
     @Test func creationsAreRetriedWhenThatIsHarmless() async throws {
         let script: @Sendable (Int) -> FakeCluster.Step = { $0 % 2 == 1 ? .fail(.errorRequestTimedOut) : .honest }
         try await FakeCluster.with(nodes: 1, script: script) { _, addresses in

@@ -146,11 +146,17 @@ extension StrataClient {
         var request = Strata_V1_DeleteGroupRequest()
         request.group = name
         let message = request
-        _ = try await askCoordinator(of: name, isRepeatable: false) {
-            try await $0.deleteGroup(message, options: $1)
-        } error: {
-            $0.hasError ? $0.error : nil
+        let response = try await atCoordinator(of: name, until: nil, isRepeatable: false) {
+            (address, options) async -> Attempt<Strata_V1_DeleteGroupResponse> in
+            let sent = SentFlag()
+            return await self.attempt(at: address, isRepeatable: false, sent: sent) { _ in
+                try await self.pool.connection(to: address).once(
+                    message, Strata_V1_ConsumerGroups.Method.DeleteGroup.descriptor, options: options, sent: sent)
+            } error: {
+                $0.hasError ? $0.error : nil
+            }
         }
+        if response.hasError { throw ClientError(response.error) }
     }
 
     /// Sets a group's committed offsets. Partitions that are not listed keep theirs.
@@ -177,19 +183,17 @@ extension StrataClient {
 
     typealias GroupsClient = Strata_V1_ConsumerGroups.Client<CallTransport>
 
-    /// Asks the coordinator of a group.
-    /// - Parameters:
-    ///   - isRepeatable: doing it twice does no harm.
-    ///   - error: extracts the error from a response.
+    /// Asks the coordinator of a group. The call must be safe to repeat.
+    /// - Parameter error: extracts the error from a response.
     /// - Throws: the coordinator's error.
     func askCoordinator<Response: Sendable>(
-        of group: String, until deadline: ContinuousClock.Instant? = nil, isRepeatable: Bool = true,
+        of group: String, until deadline: ContinuousClock.Instant? = nil,
         _ call: @escaping @Sendable (GroupsClient, CallOptions) async throws -> Response,
         error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
     ) async throws(ClientError) -> Response {
-        let response = try await atCoordinator(of: group, until: deadline, isRepeatable: isRepeatable) {
+        let response = try await atCoordinator(of: group, until: deadline, isRepeatable: true) {
             (address, options) async -> Attempt<Response> in
-            await self.attempt(at: address, isRepeatable: isRepeatable) {
+            await self.attempt(at: address) {
                 try await call($0, options)
             } error: {
                 error($0)
@@ -233,8 +237,10 @@ extension StrataClient {
     }
 
     /// Makes one attempt. A response with an error that no retry can help counts as `.done`.
+    /// - Parameter sent: set by `call`. Without it, a request that fails counts as sent.
     func attempt<Response: Sendable>(
-        at address: String, isRepeatable: Bool = true, _ call: (GroupsClient) async throws -> Response,
+        at address: String, isRepeatable: Bool = true, sent: SentFlag? = nil,
+        _ call: (GroupsClient) async throws -> Response,
         error: (Response) -> Strata_V1_GroupError?
     ) async -> Attempt<Response> {
         do {
@@ -248,7 +254,7 @@ extension StrataClient {
             default: return .done(response)
             }
         } catch {
-            return judge(error, from: address, wasSent: true, isIdempotent: isRepeatable)
+            return judge(error, from: address, wasSent: sent?.isSet ?? true, isIdempotent: isRepeatable)
         }
     }
 }
