@@ -113,20 +113,20 @@ extension HTTPRoutes {
 
     func increment(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let parameters = try query(request, known: Self.keyNames + ["by"] + Self.sessionNames)
-        guard let key = try key(in: parameters) else {
-            let body = try await HTTPBody(
-                of: request, context, known: Self.keyNames + ["by"] + Self.sessionNames,
-                example: #"{"key":"visits","by":1}"#)
-            return try await increment(
-                try self.key(in: body), by: try body.number("by", Int64.self) ?? 1,
-                try body.session() ?? session(parameters), context.caller)
-        }
         var by: Int64 = 1
         if let text = word("by", in: parameters) {
             guard let number = Int64(text) else {
                 throw HTTPProblem.badRequest("the parameter 'by' must be a number of 64 bits, not '\(text)'")
             }
             by = number
+        }
+        guard let key = try key(in: parameters) else {
+            let body = try await HTTPBody(
+                of: request, context, known: Self.keyNames + ["by"] + Self.sessionNames,
+                example: #"{"key":"visits","by":1}"#)
+            return try await increment(
+                try self.key(in: body), by: try body.number("by", Int64.self) ?? by,
+                try body.session() ?? session(parameters), context.caller)
         }
         return try await increment(key, by: by, try session(parameters), context.caller)
     }

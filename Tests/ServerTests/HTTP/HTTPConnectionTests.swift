@@ -245,6 +245,8 @@ import Testing
                 }
                 let added = try await ask(port, "POST /increment", #"{"keyBase64":"\#(base64)","by":-2}"#)
                 #expect(added.contains(#""value":-2"#), "\(added.prefix(300))")
+                let mixed = try await ask(port, "POST /increment?by=5", #"{"key":"mixed\#(count)"}"#)
+                #expect(mixed.contains(#""value":5"#), "\(mixed.prefix(300))")
                 let deleted = try await ask(port, "POST /delete", #"{"keyBase64":"\#(base64)"}"#)
                 #expect(deleted.hasPrefix("HTTP/1.1 200"))
             }
