@@ -99,7 +99,7 @@ struct ClusterCopy: Sendable {
                         "\(name) could not be copied, so there is no backup: \(error); see Server cluster status")
                 }
                 // All members were asked: give them a moment.
-                if attempt % members.count == 0 { try await Task.sleep(for: Self.pause) }
+                if members.isEmpty || attempt % members.count == 0 { try await Task.sleep(for: Self.pause) }
             }
         }
     }
