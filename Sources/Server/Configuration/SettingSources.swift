@@ -153,8 +153,9 @@ extension SettingValues {
             let below = Setting.all.filter { $0.path.count > path.count && $0.path.starts(with: path) }
             guard !below.isEmpty else {
                 let nested = Setting.all.first { $0.name == field.name || $0.flag == "--" + field.name }
+                let example: String = (nested?.path ?? []).reversed().reduce("…") { "{\"\($1)\": \($0)}" }
                 let hint =
-                    nested.map { "it is nested: \"\($0.path[0])\": {\"\($0.path.dropFirst().joined())\": …}" }
+                    nested.map { _ in "it is nested: \(example.dropFirst().dropLast())" }
                     ?? NearestName.hint(key, in: Setting.all.map(\.key))
                 throw .configuration("\(place(path)): '\(key)' is no known key; \(hint)")
             }

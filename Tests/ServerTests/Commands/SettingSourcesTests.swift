@@ -64,6 +64,7 @@ import Testing
         (#"{"strata":{"adress":":2"}}"#, "'strata.adress'", "did you mean 'strata.address'"),
         (#"{"strata":{"Join":true}}"#, "'strata.Join'", "did you mean 'strata.join'"),
         (#"{"strata":{"peer.port":1}}"#, "'strata.peer.port'", "nested: \"peer\": {\"port\""),
+        (#"{"strata":{"limit-user-bytes":1}}"#, "'strata.limit-user-bytes'", #""limit": {"user": {"bytes": …}}"#),
         (#"{"strata":{"peer-port":1}}"#, "'strata.peer-port'", "nested"),
         (#"{"strata":{"log":{"levle":"info"}}}"#, "'strata.log.levle'", "did you mean 'strata.log.level'"),
         (#"{"strata":{"xyzzyxyzzy":1}}"#, "'strata.xyzzyxyzzy'", "known are strata.id"),
