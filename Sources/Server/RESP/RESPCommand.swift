@@ -69,9 +69,9 @@ enum CommandName {
     static let list = pack("list")
     static let docs = pack("docs")
 
-    /// Up to 8 bytes as a number; 0 for a longer name, which no command has.
+    /// Up to 8 bytes as a number; 0 for a longer name or one that starts with a zero byte, which no command has.
     static func pack(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
-        guard bytes.count <= 8 else { return 0 }
+        guard bytes.count <= 8, bytes.first != 0 else { return 0 }
         var packed: UInt64 = 0
         for byte in bytes {
             let isUpper = byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z")

@@ -437,4 +437,9 @@ import Testing
             #expect(error?.description.contains("127.0.0.1:\(port)") == true)
         }
     }
+
+    @Test func aZeroByteBeforeANameMakesNoCommand() {
+        let packed = Array("\0get".utf8).withUnsafeBytes { CommandName.pack($0) }
+        #expect(packed == 0)
+    }
 }
