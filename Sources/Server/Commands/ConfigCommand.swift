@@ -42,7 +42,7 @@ struct ConfigCommand: AsyncParsableCommand {
 
         func run() async throws {
             let values = try SettingValues(file: file)
-            _ = try EffectiveSettings([values]).configuration()
+            try EffectiveSettings([values]).configuration().checkExposure()
             StandardOutput.write("\(file) is right: \(values.texts.count) of \(Setting.all.count) settings are given")
         }
     }
