@@ -80,6 +80,17 @@ extension Authenticator {
         #expect(await node.refusal("ada", "secret", from: "b") == nil)
     }
 
+    @Test func aGuesserAtAVerifiedAddressIsThrottled() async throws {
+        let users = try await FakeUsers()
+        let node = users.authenticator()
+        for host in ["b", "c"] { #expect(await node.refusal("ada", "secret", from: host) == nil) }
+        for number in 0..<60 { _ = await node.refusal("ada", "\(number)", from: "b") }
+        #expect(await node.refusal("ada", "secret", from: "b") == .tooManyAttempts)
+        #expect(await node.refusal("ada", "secret", from: "c") == nil)
+        users.advance(seconds: 1)
+        #expect(await node.refusal("ada", "secret", from: "b") == nil)
+    }
+
     @Test func rightsEndWithTheirCredentials() async throws {
         let users = try await FakeUsers()
         let (node, key) = (users.authenticator(), Resource.key(Array("a/1".utf8)))

@@ -3,7 +3,8 @@
 // process.
 //
 // The cache must not let a guesser around the throttle. So only an address that has given the right password before
-// skips the throttle; every other attempt is counted before the cache is asked.
+// skips the throttle; every other attempt is counted before the cache is asked. A guesser may share that address, so
+// its throttled attempts are counted too, and too many of them suspend the exception.
 import AccessControl
 import Crypto
 import Foundation
@@ -29,6 +30,10 @@ final class PasswordChecks: Sendable {
 
     private struct State {
         var verified: Set<Digest> = []
+        /// The pairs of address and name that may skip the throttle; at most `cachedMax`.
+        var clients: Set<String> = []
+        /// Throttled attempts of `clients` only, so that strangers can't fill the table and its shared bucket.
+        var misses = RateTable(perSecond: failuresPerSecond, burstSeconds: burstSeconds)
         /// Bounded by the hasher's queue: a check that finds it full ends at once.
         var running: [Digest: Task<Verdict, Never>] = [:]
         var hosts = RateTable(perSecond: failuresPerSecond, burstSeconds: burstSeconds)
@@ -56,11 +61,19 @@ final class PasswordChecks: Sendable {
         guard AccessLimits.isName(name), password.count <= PasswordHasher.passwordBytesMax else { return .wrong }
         let hash = stored ?? hasher.decoy
         let attempt = digest(host, name, hash, password)
+        let client = Self.client(host, name)
         let step: Step = state.withLock { state in
-            if state.verified.contains(attempt) { return .answer(.right) }
-            if let running = state.running[attempt] { return .wait(running) }
             let now = now()
-            if state.hosts.isFull(host, now: now) || state.names.isFull(name, now: now) { return .answer(.throttled) }
+            let isClient = state.clients.contains(client)
+            let isSuspended = isClient && state.misses.isFull(client, now: now)
+            if !isSuspended {
+                if isClient, state.verified.contains(attempt) { return .answer(.right) }
+                if let running = state.running[attempt] { return .wait(running) }
+            }
+            if state.hosts.isFull(host, now: now) || state.names.isFull(name, now: now) {
+                if isClient, !isSuspended { state.misses.add(1, to: client, now: now) }
+                return .answer(.throttled)
+            }
             // It counts as a failure until it is known to be right, or many at once would all pass.
             state.hosts.add(1, to: host, now: now)
             state.names.add(1, to: name, now: now)
@@ -97,10 +110,14 @@ final class PasswordChecks: Sendable {
                 state.names.add(-1, to: name, now: now)
                 while state.verified.count + 2 > Self.cachedMax { state.verified.removeFirst() }
                 state.verified.formUnion([attempt, anywhere])
+                if state.clients.count >= Self.cachedMax { state.clients.removeFirst() }
+                state.clients.insert(Self.client(host, name))
                 return .right
             }
         }
     }
+
+    private static func client(_ host: String, _ name: String) -> String { "\(host) \(name)" }
 
     /// The stored hash is a part of it, so that a changed password leaves nothing usable in the cache.
     private func digest(_ host: String, _ name: String, _ hash: PasswordHash, _ password: [UInt8]) -> Digest {
