@@ -71,7 +71,8 @@ final class SessionWorkload: Sendable {
         var verdict = SessionVerdict()
         for (number, counter) in counters.withLock({ $0 }).enumerated() {
             let bytes = try await client.get(key(number)) ?? Array("0".utf8)
-            let value = Int64(String(decoding: bytes, as: UTF8.self)) ?? .min
+            // No run counts beyond 32 bits. Any other value fails the verdict as lost, and can't overflow the sums.
+            let value = Int64(Int32(String(decoding: bytes, as: UTF8.self)) ?? -1)
             verdict.acknowledged += counter.acknowledged
             verdict.unknown += counter.unknown
             verdict.refused += counter.refused
