@@ -70,6 +70,7 @@ final class SoakLoad: Sendable {
     private let plan: SoakPlan
     private let written = Atomic<UInt64>(0)
     private let read = Atomic<UInt64>(0)
+    private let ended = Atomic<Bool>(false)
 
     private static let slices = 10
 
@@ -79,8 +80,11 @@ final class SoakLoad: Sendable {
         (written.load(ordering: .relaxed), read.load(ordering: .relaxed))
     }
 
+    var hasEnded: Bool { ended.load(ordering: .relaxed) }
+
     /// Runs until it is cancelled or a record can't be written.
     func run() async throws {
+        defer { ended.store(true, ordering: .relaxed) }
         try await withStrataClient(plan.endpoints) { client in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for partition in 0..<plan.partitions { group.addTask { try await self.read(partition, client) } }
@@ -144,6 +148,11 @@ enum SoakScenario {
             try Interruption.check()
             try cluster.checkAlive()
             MonotonicClock.sleep(seconds: plan.sampleSeconds)
+            // Idle nodes would look flat.
+            if load.hasEnded {
+                try Blocking.run { try await running.value }
+                throw .failed("the load ended before the soak did; see the nodes' logs")
+            }
             var words: [String] = []
             for (index, node) in cluster.nodes.enumerated() {
                 guard let pid = node.process?.pid, let found = NodeHoldings.of(pid, folder: node.dataFolder) else {
