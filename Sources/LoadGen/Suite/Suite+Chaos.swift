@@ -127,6 +127,7 @@ final class ChaosLoad {
     private let ingest: Task<IngestOutcome, any Error>
     private let ingestPlan: IngestPlan
     private let writes: Mutex<WritesSlot>
+    private let connections: Int
 
     private struct WritesSlot: ~Copyable {
         var thread: OpenLoopThread?
@@ -143,11 +144,9 @@ final class ChaosLoad {
         let plan = suite.chaosRecords(stop)
         ingestPlan = plan
         ingest = Task { try await IngestScenario.run(plan, live: LiveCounters()) }
-        writes = Mutex(
-            WritesSlot(
-                thread: OpenLoopThread(
-                    Suite.chaosWrites(cluster.respEndpoints, seconds: suite.plan.chaosSeconds), codec: suite.codec,
-                    control: control, live: live)))
+        let puts = Suite.chaosWrites(cluster.respEndpoints, seconds: suite.plan.chaosSeconds)
+        connections = puts.endpoints.count * puts.connectionsPerEndpoint
+        writes = Mutex(WritesSlot(thread: OpenLoopThread(puts, codec: suite.codec, control: control, live: live)))
     }
 
     /// When writes were acknowledged.
@@ -171,7 +170,8 @@ final class ChaosLoad {
         var result = ScenarioResult(
             scenario: "chaos", operation: "put",
             title: "SET over RESP to all nodes under faults; latency from the intended start, retries included",
-            loop: .open, clients: 24, windowSeconds: seconds, counts: written.counts, operationsPerSecond: rate,
+            loop: .open, clients: connections, windowSeconds: seconds, counts: written.counts,
+            operationsPerSecond: rate,
             payloadBytesPerSecond: rate * Double(KeyValueCodec.keyBytes + suite.codec.valueBytes))
         result.offeredPerSecond = Suite.chaosWritesPerSecond
         result.response = LatencySummary(written.response)
