@@ -111,6 +111,9 @@ import Testing
         let page = RunPage.render(report)
         checkMarkup(page)
         #expect(page.contains("100 trials"))
+        var seeded = report
+        seeded.command = ["LoadGen", "--seed=5"]
+        #expect(RunPage.render(seeded).contains("<dd>LoadGen --seed=5</dd>"))
         #expect(OpenMetricsReport.render(report) == nil && HistogramLog.render(report) == nil)
     }
 }

@@ -157,7 +157,8 @@ public enum RunPage {
         for (name, text) in report.machineFloors?.facts ?? [] { facts.append((name, text)) }
         facts += report.identity.labels.map { ($0.name, $0.value) }.filter { $0.0 != "host" }
         var command = report.command
-        if !command.contains("--seed") { command += ["--seed", "\(report.seed)"] }
+        let hasSeed = command.contains { $0 == "--seed" || $0.starts(with: "--seed=") }
+        if !hasSeed { command += ["--seed", "\(report.seed)"] }
         facts.append(("once more", command.joined(separator: " ")))
         let rows = facts.map { "<dt>\(Page.escaped($0.0))</dt><dd>\(Page.escaped($0.1))</dd>\n" }
         return "<dl>\n" + rows.joined() + "</dl>\n"
