@@ -28,6 +28,12 @@ import Testing
         #expect(misses.count == 1 && misses[0].hasPrefix(text), "\(misses)")
     }
 
+    @Test func aTimeMayEqualItsLimitOnlyIfTheConditionSaysSo() throws {
+        let point = Self.point()
+        #expect(try Objective(parsing: "max<=\(point.response.maximum)s").misses(of: point).isEmpty)
+        #expect(try Objective(parsing: "max<\(point.response.maximum)s").misses(of: point).count == 1)
+    }
+
     /// Only one of the 1000 values lies beyond p99.9, so the maximum replaces that percentile.
     @Test func aPercentileOfTooFewValuesIsJudgedByTheMaximum() throws {
         #expect(Self.point().response.value(at: 0.999) == nil)

@@ -17,6 +17,9 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         var quantity: Quantity
         /// Seconds, a share, or operations per second.
         var limit: Double
+
+        /// Whether a response time may equal the limit. Errors and rates always may.
+        var allowsEqual: Bool { text.contains("=") }
     }
 
     let conditions: [Condition]
@@ -111,7 +114,7 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
             switch condition.quantity {
             case .response(let quantile):
                 let found = point.response.value(at: quantile) ?? point.response.maximum
-                return found < condition.limit
+                return found < condition.limit || (condition.allowsEqual && found == condition.limit)
                     ? nil : "\(condition.text): found \(NumberText.milliseconds(found)) ms"
             case .errors:
                 let counts = point.counts
