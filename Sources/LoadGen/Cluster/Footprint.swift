@@ -19,7 +19,7 @@ final class Footprint: Sendable {
 
         var ranges: [Range<UInt32>] { [0..<written, KeyValueRateLoad.firstKey..<offeredEnd].filter { !$0.isEmpty } }
 
-        /// `<beats> <written> <offeredEnd>[ <meeting>]`, as the run's key holds it.
+        /// `<heartbeats> <written> <offeredEnd>[ <meeting>]`, as the run's key holds it.
         func text(heartbeats: UInt64) -> String {
             "\(heartbeats) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
         }

@@ -1,5 +1,5 @@
 // The open event streams of the console. All streams get the same event, and at most one event waits for each of them.
-// A reader that stalls must never hold back another reader or the node's shutdown.
+// A reader that stalls must never delay another reader or the node's shutdown.
 import NIOCore
 import Synchronization
 

@@ -36,7 +36,7 @@ extension HostCounters {
             text.sample("strata_peer_sent_bytes_total", [("peer", peer)], Double(bytes))
         }
         write(
-            "strata_writes_held_seconds_total", .counter, "Time for which writes were held back for the store.",
+            "strata_writes_held_seconds_total", .counter, "Time for which writes were throttled for the store.",
             throttledNanoseconds, scale: 1e-9)
         write("strata_host_waiting_requests", .gauge, "Requests that wait for a leader or a quorum.", waitingRequests)
         write(
