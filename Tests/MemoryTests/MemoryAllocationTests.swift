@@ -1,4 +1,5 @@
 // Pieces of kilobytes: disjoint, aligned, given back to whom they came from, used again, and counted.
+import Glibc
 import Testing
 
 @testable import Memory
@@ -57,6 +58,31 @@ import Testing
         let allocation = try MemoryAllocation.allocate(bytes: 4104, from: .arena)
         #expect(MemoryAllocation.heldBytes(allocation) <= 4224)
         MemoryAllocation.free(allocation)
+    }
+
+    @Test func aFailedAllocationChangesNothing() async {
+        await #expect(processExitsWith: .success) { try MemoryAllocationTests.runOutOfMemory() }
+    }
+
+    private static func runOutOfMemory() throws {
+        _ = try PageSource(.jemalloc)
+        let before = MemoryCounters.shared.read(.jemalloc, .block)
+        #expect((try? MemoryAllocation.allocate(bytes: 1 << 60, from: .jemalloc)) == nil)
+        #expect(MemoryCounters.shared.read(.jemalloc, .block) == before)
+
+        let held = MemoryAllocation.heldBytes(try MemoryAllocation.allocate(bytes: 30_000, from: .arena))
+        for _ in 1..<PageSource.hugePageBytes / held { _ = try MemoryAllocation.allocate(bytes: 30_000, from: .arena) }
+        let addressSpace = __rlimit_resource_t(RLIMIT_AS.rawValue)
+        var usual = rlimit()
+        getrlimit(addressSpace, &usual)
+        var none = rlimit(rlim_cur: 0, rlim_max: usual.rlim_max)
+        setrlimit(addressSpace, &none)
+        let refused = try? MemoryAllocation.allocate(bytes: 30_000, from: .arena)
+        setrlimit(addressSpace, &usual)
+        let remainder = PageSource.hugePageBytes % held - MemoryAllocation.alignment
+        let first = try MemoryAllocation.allocate(bytes: remainder, from: .arena)
+        let second = try MemoryAllocation.allocate(bytes: remainder, from: .arena)
+        #expect(refused == nil && first != second)
     }
 
     @Test func pagesAreCountedByUse() async {

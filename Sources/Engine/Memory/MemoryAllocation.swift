@@ -26,15 +26,13 @@ public enum MemoryAllocation {
         case .jemalloc:
             held = nallocx(wanted, PageSource.jemallocAllocationFlags)
             base = held == 0 ? nil : mallocx(wanted, PageSource.jemallocAllocationFlags)
-            MemoryCounters.shared.add(.jemalloc, .block, live: 0, mapped: held)
         case .system:
             // Includes glibc's header and the average alignment padding.
             held = (wanted + 16 + alignment / 2 + 15) & ~15
             base = __libc_memalign(alignment, wanted)
-            MemoryCounters.shared.add(.system, .block, live: 0, mapped: held)
         }
         guard let base else { throw MemoryError(bytes: bytes, allocator: kind) }
-        MemoryCounters.shared.add(kind, .block, live: held, mapped: 0)
+        MemoryCounters.shared.add(kind, .block, live: held, mapped: kind == .arena ? 0 : held)
         base.storeBytes(of: held, toByteOffset: heldOffset, as: Int.self)
         base.storeBytes(of: number(kind), toByteOffset: kindOffset, as: Int.self)
         return base + headerBytes
@@ -111,8 +109,9 @@ private enum SizeClasses {
                 return UInt(bitPattern: allocation)
             }
             if state.slabLeft < held {
-                // The slab's remainder becomes one free chunk.
+                // The slab's remainder becomes one free chunk. It leaves the slab even if the mapping fails.
                 if let slab = state.slab, state.slabLeft >= step { push(slab, state.slabLeft, &state) }
+                state.slabLeft = 0
                 guard let slab = PageSource.map(bytes: PageSource.hugePageBytes) else { return nil }
                 MemoryCounters.shared.add(.arena, .block, live: 0, mapped: PageSource.hugePageBytes)
                 state.slab = slab
