@@ -263,15 +263,15 @@ public final class ReplicatedBroker: BrokerService {
 
     private func leader(of group: GroupID) -> MemberAddress? { members.address(of: statuses.leader(of: group)) }
 
-    /// Passes a partition's group to `found`. Catches up with the controller before it reports an unknown topic: this
-    /// node may have just started, or another node may have just created the topic.
+    /// Passes a partition's group to `found`. Catches up with the controller before it reports an unknown topic or
+    /// partition: this node may have just started, or another node may have just created it.
     func locate<Value: Sendable>(
         _ topic: String, _ partition: UInt32, patience: UInt64,
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (GroupID) -> Void
     ) {
         if let error = BrokerLimits.check(access: topic) { return completion(.failure(error)) }
-        if let record = topics.record(topic) { return locate(record, partition, completion, found) }
+        if let group = topics.record(topic)?.group(of: partition) { return found(group) }
         catchUp(patience: patience) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             if let record = topics.record(topic) { return locate(record, partition, completion, found) }
