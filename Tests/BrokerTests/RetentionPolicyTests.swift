@@ -41,6 +41,14 @@ import Testing
         #expect(Self.first(bytes: 1, times: [1_000]) == nil, "the active segment never goes by size")
     }
 
+    @Test func anEarlierSegmentWithoutRecordsDoesNotCountAsKept() {
+        let empty = SegmentedLog.Extent(firstOffset: 0, endOffset: 0, byteCount: 100, isActive: false)
+        let first = RetentionPolicy(milliseconds: nil, bytes: 200).firstOffsetKept(
+            of: [empty] + Self.log(3), highWatermark: .max, time: 0
+        ) { _ in nil }
+        #expect(first == 10)
+    }
+
     @Test func eitherBoundRemoves() {
         #expect(Self.first(milliseconds: 100, bytes: 300, times: [1_000, 0, 1_000, 1_000]) == 20)
     }

@@ -31,8 +31,9 @@ struct RetentionPolicy: Hashable, Sendable {
     ) -> UInt64? {
         var first: UInt64?
         var bytesBehind = segments.reduce(0) { $0 &+ $1.byteCount }
-        for segment in segments where segment.holdsRecords {
+        for segment in segments {
             bytesBehind &-= segment.byteCount
+            guard segment.holdsRecords else { continue }
             guard segment.endOffset <= highWatermark else { break }
             let isTooMuch = bytes.map { !segment.isActive && bytesBehind >= $0 } ?? false
             guard isTooMuch || milliseconds != nil && isExpired(newestTime(segment), at: time) else { break }
