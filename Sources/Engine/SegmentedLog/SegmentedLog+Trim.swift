@@ -6,7 +6,7 @@ import Synchronization
 extension SegmentedLog {
     /// Drops the entries from `index` on; durable on return. Nothing happens above the last index.
     public func truncate(from index: UInt64) throws(SegmentedLogError) {
-        try mutateWhole { writer throws(SegmentedLogError) in
+        try mutateWhole { (writer, _) throws(SegmentedLogError) in
             let (first, last) = try state.withLock { state throws(SegmentedLogError) in
                 try state.checkHealth()
                 return (state.firstIndex, state.end.lastIndex)
@@ -40,10 +40,10 @@ extension SegmentedLog {
     /// Runs a change that removes segments. It excludes `trim(before:)`, because a power cut during both could leave a
     /// hole in the log.
     private func mutateWhole(
-        _ body: (inout WriterState) throws(SegmentedLogError) -> Void
+        _ body: (inout WriterState, _ leftover: inout Segment?) throws(SegmentedLogError) -> Void
     ) throws(SegmentedLogError) {
         try mutate { writer throws(SegmentedLogError) in
-            try removal.withLock { (_) throws(SegmentedLogError) in try body(&writer) }
+            try removal.withLock { leftover throws(SegmentedLogError) in try body(&writer, &leftover) }
         }
     }
 
@@ -93,11 +93,25 @@ extension SegmentedLog {
         }
     }
 
+    /// Removes the files that a failed trim left. Removing the next segment first would leave a hole in the log.
+    private func finishRemoval(of leftover: inout Segment?) throws(SegmentedLogError) {
+        guard let segment = leftover else { return }
+        try onDisk { () throws(FileIOError) in
+            for path in [segment.indexPath, segment.logPath] where try fileSystem.exists(path) {
+                try fileSystem.remove(path)
+            }
+            try fileSystem.syncDirectory(directory)
+        }
+        leftover = nil
+    }
+
     /// Deletes the closed segments that hold only entries below `index`.
     ///
     /// It does not block appends, because deleting a large file takes tens of milliseconds.
     public func trim(before index: UInt64) throws(SegmentedLogError) {
-        try removal.withLock { (_) throws(SegmentedLogError) in
+        try removal.withLock { leftover throws(SegmentedLogError) in
+            try state.withLock { state throws(SegmentedLogError) in try state.checkHealth() }
+            try finishRemoval(of: &leftover)
             while true {
                 let dropped = try state.withLock { state throws(SegmentedLogError) -> Segment? in
                     try state.checkHealth()
@@ -107,7 +121,9 @@ extension SegmentedLog {
                     return dropped
                 }
                 guard let dropped else { return }
+                leftover = dropped
                 try removeFiles(of: dropped)
+                leftover = nil
             }
         }
     }
@@ -176,8 +192,9 @@ extension SegmentedLog {
     /// The snapshot must be durable first. A crash during the reset leaves an older, shorter or empty log. A caller
     /// that opens a log that ends below its snapshot must reset it again.
     public func reset(to index: UInt64, term: UInt64, nextOffset: UInt64) throws(SegmentedLogError) {
-        try mutateWhole { writer throws(SegmentedLogError) in
+        try mutateWhole { (writer, leftover) throws(SegmentedLogError) in
             try state.withLock { state throws(SegmentedLogError) in try state.checkHealth() }
+            try finishRemoval(of: &leftover)
             try dropSegments(after: 0)
             try removeFiles(of: state.withLock { $0.active })
             let head = LogEnd(lastIndex: index, lastTerm: term, nextOffset: nextOffset)

@@ -162,8 +162,9 @@ public final class SegmentedLog: Sendable {
     let state: Mutex<State>
     /// Held during each change, so that a second writer waits instead of tearing the log.
     let writer: Mutex<WriterState>
-    /// Held while segments are removed. Lock order: `writer` first.
-    let removal = Mutex(())
+    /// Held while segments are removed. Lock order: `writer` first. Holds the segment that a failed trim has dropped
+    /// from the state but may have left on disk.
+    let removal = Mutex<Segment?>(nil)
 
     init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog) {
         self.directory = directory

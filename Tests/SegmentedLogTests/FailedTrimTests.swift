@@ -1,0 +1,20 @@
+// A segment that a trim could not delete must never stay in front of a hole.
+import FileIO
+import SegmentedLog
+import SimulatedIO
+import Testing
+
+@Suite struct FailedTrimTests {
+    @Test(arguments: [false, true]) func theNextRemovalLeavesNoHole(resets: Bool) throws {
+        let files = SimulatedFileSystem(seed: 1)
+        let options = SegmentedLogTests.smallOptions()
+        let log = try SegmentedLog.open(directory: "log", fileSystem: files, options: options)
+        var model = LogModel()
+        for seed in 0..<60 { try log.append(model.grow(frames: 1, seed: UInt64(seed)), durability: .power) }
+        files.failNext(operation: .remove, reason: .noSpace, pathSuffix: ".log")
+        #expect(throws: SegmentedLogError.self) { try log.trim(before: 50) }
+        if resets { try log.reset(to: 500, term: 9, nextOffset: 7000) } else { try log.trim(before: 50) }
+        let again = try SegmentedLog.open(directory: "log", fileSystem: files, options: options)
+        #expect(again.firstIndex == log.firstIndex && again.lastIndex == log.lastIndex)
+    }
+}
