@@ -170,6 +170,11 @@ extension Coordinator {
         #expect(try bench.coordinator.lead(term: 1) { $1.isEnding(name) } == true)
         _ = try bench.coordinator.lead(term: 1) { $1.tickEnded(.failure(.unknown("no quorum"))) }
         #expect(try bench.coordinator.lead(term: 1) { $1.isEnding(name) } == true)
+        // The refusal of a second tick says nothing about the first.
+        bench.clock.advance(milliseconds: 100)
+        _ = try bench.coordinator.lead(term: 1) { $1.dueTick(in: $0) }
+        _ = try bench.coordinator.lead(term: 1) { $1.tickEnded(.failure(.unavailable("busy"))) }
+        #expect(try bench.coordinator.lead(term: 1) { $1.isEnding(name) } == true)
         bench.clock.advance(milliseconds: 200)
         let repeated = try #require(try bench.coordinator.lead(term: 1) { $1.dueTick(in: $0) } ?? nil)
         #expect(repeated.silent == [name])

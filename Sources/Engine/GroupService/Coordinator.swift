@@ -165,6 +165,8 @@ struct Leadership: Sendable {
     private var sessions: GroupSessions
     /// Members that a proposed tick removes. They must not be told they are alive until it is applied or refused.
     private var ending: Set<GroupMemberName> = []
+    /// The members of `ending` that a tick with an unknown outcome named.
+    private var inDoubt: Set<GroupMemberName> = []
     private var isTicking = false
     private var nextSessionCheck: UInt64 = 0
     private var nextTick: UInt64 = 0
@@ -206,11 +208,15 @@ struct Leadership: Sendable {
     }
 
     /// Records a tick's result. A tick with an unknown outcome may still be applied, so its members stay in `ending`
-    /// and the next tick names them again.
+    /// and later ticks name them again until one is applied.
     mutating func tickEnded(_ result: Result<UInt64, RequestError>) {
         isTicking = false
-        if case .failure(.unknown) = result { return }
-        ending = []
+        switch result {
+        case .success: inDoubt = []
+        case .failure(.unknown): inDoubt = ending
+        case .failure: break
+        }
+        ending = inDoubt
     }
 
     /// Returns the deleted topics that groups still refer to. After ``forgetTopics()`` they are reported again.
