@@ -1,6 +1,7 @@
 // Backs up a running node's groups one at a time, without blocking writers. On any replica, a backup covers all writes
 // that were acknowledged before it was requested.
 public import Cluster
+import FileIO
 import Raft
 import SegmentedLog
 
@@ -49,8 +50,12 @@ public final class NodeBackup: BackupService {
             return completion(.failure(.unavailable("\(id) can't be copied: \(error)")))
         }
         inbox.post(
-            .run { host in
+            .run { [blocking] host in
                 host.atApplied(nil, of: id) { result in
+                    if case .failure = result, let folder = checkpoint?.folder {
+                        // If this fails, the node's next start removes the folder.
+                        blocking.run { try? store.fileSystem.removeTree(folder) }
+                    }
                     completion(
                         result.map {
                             GroupBackup(of: store, checkpoint, log: log, applied: $0, fileSystem: store.fileSystem)
