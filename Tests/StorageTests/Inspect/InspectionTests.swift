@@ -102,6 +102,24 @@ import Testing
         #expect(try Self.snapshot(system) == before)
     }
 
+    @Test(arguments: StorageEngineKind.allCases, [1, 2, 50] as [UInt64])
+    func aSalvageKeepsTheAppliedPosition(engine: StorageEngineKind, index: UInt64) throws {
+        let system = SimulatedFileSystem(seed: 3)
+        let options = Self.options().store
+        let position = LogPosition(index: index, term: 7)
+        let store = try openStore(kind: engine, directory: "data", fileSystem: system, options: options)
+        var batch = WriteBatch()
+        for number in 0..<2500 { try batch.put(key: paddedKey(number), value: bytes("value")) }
+        _ = try store.apply(batch, at: position)
+        try store.flush()
+        store.close()
+        _ = try StorageSalvage.salvage("data", to: "saved", fileSystem: system, options: options)
+        let saved = try openStore(kind: engine, directory: "saved", fileSystem: system, options: options)
+        defer { saved.close() }
+        #expect(saved.applied == position)
+        #expect(try saved.scan(from: [], to: nil, limit: .max).count == 2500)
+    }
+
     @Test func dumpsAreTables() throws {
         let (system, _) = try Self.sample(.lsm)
         let manifest = try #require(try system.files(in: "data/store").first { $0.contains("MANIFEST") })

@@ -17,7 +17,7 @@ public struct SalvageReport: Sendable {
 
 /// Copies the readable content of a damaged store into a new store.
 public enum StorageSalvage {
-    /// Operations in a batch of the new store.
+    /// The number of operations from which a batch of the new store may be written.
     private static let batchOperations = 1000
 
     /// Copies every readable key of the store in `directory`, with its log when it has one of its own, into a new store
@@ -72,6 +72,17 @@ public enum StorageSalvage {
         var alone: StandaloneStore?
         var sequences: [[UInt8]: (sequence: UInt64, isPut: Bool)] = [:]
         private var batch = WriteBatch()
+        /// The old store's applied index, if the log is external. It is reserved for the last batch.
+        private var lastIndex = UInt64.max
+        private var batchBytesMin: UInt64 = 0
+
+        /// Spreads the old store's bytes over its log indexes. Each batch uses one index, and replay would skip entries
+        /// if the new store ended beyond the old one.
+        func plan(bytes: UInt64, upTo applied: LogPosition) {
+            guard alone == nil else { return }
+            lastIndex = applied.index
+            batchBytesMin = bytes / max(applied.index, 1)
+        }
 
         func add(
             _ key: [UInt8], _ sequence: UInt64, _ isPut: Bool, _ value: UnsafeRawBufferPointer
@@ -83,7 +94,7 @@ public enum StorageSalvage {
             } else {
                 try batch.delete(key: key)
             }
-            if batch.count >= batchOperations { try push() }
+            if batch.count >= batchOperations, batch.bytes.count >= batchBytesMin { try push() }
         }
 
         func removeRange(from: [UInt8], to: [UInt8], _ sequence: UInt64) throws(StorageError) {
@@ -101,6 +112,7 @@ public enum StorageSalvage {
             if let alone {
                 try alone.write(batch, durability: .process)
             } else {
+                guard store.applied.index + 1 < lastIndex else { return }
                 _ = try store.apply(batch, at: LogPosition(index: store.applied.index + 1, term: 0))
             }
             batch.removeAll()
@@ -112,7 +124,7 @@ public enum StorageSalvage {
             try push()
             guard let store else { return }
             if alone == nil, applied.index > store.applied.index {
-                _ = try store.apply(WriteBatch(), at: applied)
+                _ = try store.apply(batch, at: applied)
             }
             try store.flush()
             if let alone { alone.close() } else { store.close() }
@@ -123,6 +135,7 @@ public enum StorageSalvage {
         _ directory: String, _ fileSystem: any FileSystem, _ target: Target, _ report: inout SalvageReport
     ) throws(StorageError) -> LogPosition {
         let state = try StorageInspection.manifest(directory, fileSystem)
+        target.plan(bytes: state.tables.reduce(0) { $0 &+ $1.fileSize }, upTo: state.applied)
         var tables: [Table] = []
         for metadata in state.tables {
             let path = directory + "/" + StoreFile.table(metadata.number).name
@@ -170,6 +183,7 @@ public enum StorageSalvage {
         guard let checkpoint = try HashLogCheckpoint.read(directory: directory, fileSystem: fileSystem) else {
             throw .missingFile(path: directory + "/" + HashLogCheckpoint.name)
         }
+        target.plan(bytes: checkpoint.files.reduce(0) { $0 &+ $1.bytes }, upTo: checkpoint.applied)
         for entry in checkpoint.files {
             let file: HashLogStore.FileState
             do throws(StorageError) {
