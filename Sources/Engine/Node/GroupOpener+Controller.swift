@@ -55,7 +55,7 @@ extension GroupOpener {
             }
             damage = "\(error)"
         }
-        guard hasPeers else {
+        guard hasPeers(files) else {
             throw refusal(
                 files,
                 "\(damage); there is no other replica to rebuild it from, so it stays closed: restore \(folder) from a "

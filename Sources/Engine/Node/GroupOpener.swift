@@ -44,6 +44,8 @@ struct GroupOpener: Sendable {
         var initial: GroupMembership
         /// Overrides the node's default segment size.
         var segmentBytes: UInt64?
+        /// The controller has placed the group on this node alone.
+        var isOnlyReplica = false
         /// The name used in messages.
         var title: String { isIndexed ? name : folder }
     }
@@ -107,7 +109,7 @@ struct GroupOpener: Sendable {
     }
 
     private func stateRemedy(_ files: GroupFiles) -> String {
-        hasPeers
+        hasPeers(files)
             ? ", or remove this member from the cluster and add it anew with an empty data folder"
             : ", or accept what is lost with: Server storage repair --accept-loss \(files.title) --data "
                 + "\(options.directory)"
@@ -208,15 +210,15 @@ struct GroupOpener: Sendable {
 
     // MARK: rebuilding
 
-    /// Whether the cluster has more than one voter.
-    var hasPeers: Bool { members.current.voters.count > 1 }
+    /// Whether another node has a replica of the group.
+    func hasPeers(_ files: GroupFiles) -> Bool { !files.isOnlyReplica && members.current.voters.count > 1 }
 
     func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }
 
     /// Durably records that the replica can't vote until it has caught up. Call it before replacing the log.
     /// - Throws: ``NodeError/refused(replica:why:)`` when there are no peers.
     func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because why: String) throws(NodeError) {
-        guard hasPeers else {
+        guard hasPeers(files) else {
             throw refusal(
                 files,
                 "\(why); there is no other replica to rebuild it from, so it stays closed: restore the files from "

@@ -65,6 +65,9 @@ struct HeldPartition: Hashable, Sendable {
         settings.flush == .sync ? usual : .process
     }
 
+    /// Whether no other node holds a replica, not even one that is joining or leaving.
+    var isOnlyReplica: Bool { target.map { $0.voters.count + $0.learners.count + $0.leaving.count == 1 } ?? false }
+
     /// The name used in messages and for its folder.
     var title: String { "\(topic)-\(number)" }
 

@@ -25,6 +25,8 @@ final class PartitionKeeper: Sendable {
         /// The last known description, kept for deleting the files.
         var known: HeldPartition
         var phase = Phase.closed
+        /// Reopens a partition that was refused as the only replica. Replay may have shown an outdated assignment.
+        var retryWithPeers: (@Sendable () -> Void)?
     }
 
     private struct State {
@@ -136,6 +138,7 @@ final class PartitionKeeper: Sendable {
     private enum Step {
         case open(HeldPartition)
         case update(HeldPartition)
+        case retry(@Sendable () -> Void)
         case remove(HeldPartition)
     }
 
@@ -148,6 +151,7 @@ final class PartitionKeeper: Sendable {
             case .update(let partition)?:
                 host.assign(partition.target, to: group)
                 host.setDurability(partition.durability(orElse: opener.options.durability), of: group)
+            case .retry(let reopen)?: reopen()
             case .remove(let partition)?: remove(partition, on: host)
             case nil: break
             }
@@ -159,7 +163,11 @@ final class PartitionKeeper: Sendable {
         guard let slot = state.slots[group] else { return nil }
         switch (slot.phase, slot.wanted) {
         case (.opening, _), (.removing, _): return nil
-        case (.open, let wanted?): return .update(wanted)
+        case (.open, let wanted?):
+            guard let retry = slot.retryWithPeers, state.isCurrent, !wanted.isOnlyReplica else {
+                return .update(wanted)
+            }
+            return .retry(retry)
         case (.open, nil):
             // It may be given back by an entry that is not applied yet.
             guard state.isCurrent else { return nil }
@@ -196,16 +204,21 @@ final class PartitionKeeper: Sendable {
             opener.open(partitions, damage: damage, on: blocking) { opened in
                 inbox.post(
                     .run { [self] host in
-                        for item in opened { finish(item, on: host) }
+                        for item in opened { finish(item, damage: damage, on: host) }
                         settle(opened.map(\.held.group), on: host)
                     }, lane: .control)
             }
         }
     }
 
-    private func finish(_ item: GroupOpener.OpenedPartition, on host: ClusterHost) {
+    private func finish(_ item: GroupOpener.OpenedPartition, damage: String?, on host: ClusterHost) {
         let held = item.held
-        state.withLock { $0.slots[held.group]?.phase = .open }
+        let isRefusedAlone = if case .failure(.refused) = item.result { held.isOnlyReplica } else { false }
+        let retryWithPeers = isRefusedAlone ? reopening(held.group, damage: damage) : nil
+        state.withLock { state in
+            state.slots[held.group]?.phase = .open
+            state.slots[held.group]?.retryWithPeers = retryWithPeers
+        }
         switch item.result {
         case .success(let replica):
             start(replica, as: held, on: host)
