@@ -73,7 +73,7 @@ import Testing
         #expect(try await reading.value?.offset == 4)
     }
 
-    @Test func aSlowReaderHoldsBackWhoeverReads() async throws {
+    @Test func aSlowReaderThrottlesFetching() async throws {
         let ownership = Ownership(recordsMax: 2)
         let first = self.first
         let records = (UInt64(0)..<6).map { record($0, first) }

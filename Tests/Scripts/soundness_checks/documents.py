@@ -135,9 +135,7 @@ def commands(repository):
         if program not in PROGRAMS:
             continue
         command, rest = resolve(repository.command(program), words)
-        default = subcommands(command).get(command.get("defaultSubcommand"), command)
-        takes_words = any(each["kind"] == "positional" for each in default.get("arguments", ()))
-        if rest and subcommands(command) and not takes_words and re.fullmatch(r"[a-z][a-z\\|-]*", rest[0]):
+        if rest and subcommands(command) and re.fullmatch(r"[a-z][a-z\\|-]*", rest[0]):
             for word in set(re.findall(r"[a-z-]+", rest[0])) - subcommands(command).keys():
                 yield file, number, word, f"is not a subcommand of {command['commandName']}; see its --help"
 
