@@ -1,4 +1,4 @@
-// The pool of threads that may block: what belongs to requests is bounded, and nothing is kept once it is done.
+// Tests the pool of threads that may block: the queue of requests is bounded, and finished closures are released.
 import Foundation
 import Synchronization
 import Testing
@@ -17,7 +17,7 @@ import Testing
         let sawIt = Atomic(true)
     }
 
-    /// Chunks of snapshots that were done long ago once filled the memory, because the next ones always came in time.
+    /// Regression: finished snapshot chunks filled the memory, because the queue never became empty.
     @Test func whatADoneClosureHeldIsLetGoThoughMoreWaits() {
         let pool = BlockingPool(name: "test", threads: 1)
         defer { pool.stop() }

@@ -1,4 +1,4 @@
-// What is written is read back, and a length that lies is never followed.
+// `ByteReader` reads back the output of `ByteWriter` and never follows a length beyond the end of its input.
 import Base
 import Testing
 

@@ -1,4 +1,4 @@
-// One dash or two: names are rewritten, values never.
+// An option name with one dash is rewritten to two dashes. Values are never rewritten.
 import Base
 import Testing
 

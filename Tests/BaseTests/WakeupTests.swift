@@ -1,4 +1,4 @@
-// Waiting threads: a wake-up is never lost, wake-ups of one sleep are one, and time alone ends a sleep too.
+// Tests `Wakeup`: no wake-up is lost, several wake-ups end only one sleep, and a sleep can time out.
 import Foundation
 import Synchronization
 import Testing
@@ -11,7 +11,7 @@ import Testing
         let turn = Atomic<Int>(0)
     }
 
-    /// Two threads hand a number to and fro; a wake-up that was lost would cost the whole length of a sleep.
+    /// Two threads pass a counter back and forth. Each lost wake-up would cost a full sleep.
     @Test func noWakeUpIsLost() {
         let ball = Ball()
         let rounds = 20_000

@@ -1,4 +1,4 @@
-// Threads show their names where tools look for them, and give back what they worked out.
+// Worker threads show their names in /proc and return their results in order.
 import Base
 import Foundation
 import Testing

@@ -1,5 +1,5 @@
-// The controller's state as bytes. Random lives of a cluster reach every field of it; each must come back from a
-// snapshot, and a state that goes on from one must stay equal to one that applied the whole log.
+// Tests the encoding of the controller's state. Random commands change every field, and each field must survive a
+// snapshot. A state resumed from a snapshot must stay equal to a state that applied the whole log.
 import AccessControl
 import Base
 import Cluster
@@ -83,7 +83,7 @@ private struct RandomCluster {
         try ControllerSnapshot(encoded: bytes, from: "state")
     }
 
-    /// The stored properties of values of one type, with how many different values each was seen to have.
+    /// Records the distinct values seen for each stored property.
     private struct Seen {
         private var values: [String: Set<String>] = [:]
 
@@ -96,8 +96,8 @@ private struct RandomCluster {
         var constant: [String] { values.filter { $0.value.count < 2 }.map(\.key).sorted() }
     }
 
-    /// Two states are equal when all of their stored properties are: one that is not encoded fails here as soon as a
-    /// command changes it, and the last lines say when no command of this test does.
+    /// Equality compares all stored properties, so a property that is not encoded fails this test once a command
+    /// changes it. The last check reports properties that no command changed.
     @Test func aStateThatGoesOnFromASnapshotMissesNothing() throws {
         var seen = Seen()
         for seed in 0..<8 as Range<UInt64> {
@@ -164,7 +164,7 @@ private struct RandomCluster {
         }
     }
 
-    /// With a checksum that holds: whatever a peer makes up must neither trap nor become a state that traps later.
+    /// A forged snapshot with a valid checksum must neither trap nor decode to a state that traps later.
     @Test func whatIsMadeUpNeverTraps() throws {
         var random = SeededRandom(seed: 1)
         var cluster = RandomCluster(seed: 4)
@@ -195,7 +195,7 @@ private struct RandomCluster {
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")
     }
 
-    /// A member of before feature level 2 knows no such snapshots: it needs the log.
+    /// A member below feature level 2 can't read these snapshots, so it needs the log.
     @Test func theLogStaysWhileAMemberMayBeOlder() throws {
         let disk = SimulatedFileSystem(seed: 1)
         let log = try SegmentedLog.open(directory: "controller", fileSystem: disk)

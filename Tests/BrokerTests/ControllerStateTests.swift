@@ -1,5 +1,5 @@
-// The controller's state, command by command: topics with ids of their own, replicas that move and are let go, and
-// answers that are the same whoever the members are.
+// Tests the controller's state command by command: unique topic IDs, moving and releasing replicas, settings, and the
+// encoding of commands.
 import Cluster
 import Raft
 import Testing
@@ -10,7 +10,7 @@ import Testing
     private static func founder(_ name: String) -> Member { Member(name: name, incarnation: "1", address: "\(name):1") }
     private static func late(_ name: String) -> Member { .joining(name: name, incarnation: "1", address: "\(name):1") }
 
-    /// A state that is fed by hand.
+    /// A state to which the test applies commands directly.
     private struct Fed {
         var state: ControllerState
         var index: UInt64 = 0
@@ -95,7 +95,7 @@ import Testing
         #expect(settled.leaving.isEmpty && settled.founders.count == 2)
     }
 
-    /// Nodes say it one after the other; what was placed by hand meanwhile stays.
+    /// Nodes report their racks one at a time. A report moves no replica, so manual placements stay until a balance.
     @Test func racksCountWhenReplicasAreSpreadAgain() throws {
         var fed = Fed(["a", "b", "c", "d"])
         #expect(fed.create("t", 6, factor: 2) == nil)
@@ -113,7 +113,7 @@ import Testing
         #expect(fed.state.rack(of: Member.nodeID(for: "a")) == "1")
     }
 
-    /// It must not vote before it has caught up: it has deleted what it once promised.
+    /// A returning replica has deleted its log and its votes, so it must catch up before it votes.
     @Test func whoComesBackIsNoFounder() throws {
         var fed = Fed(["a", "b"])
         #expect(fed.create("t", 1, factor: 1) == nil)

@@ -1,5 +1,5 @@
-// A disk that is nearly full: writers are refused for as long as there is no room and hardly longer, and a disk that
-// does not answer is not asked again and again.
+// Tests a nearly full disk. Writes are refused while there is no room and accepted soon afterwards. A disk that hangs
+// has at most one query pending.
 import Cluster
 import FileIO
 import SimulatedIO
@@ -11,7 +11,7 @@ import Testing
 @Suite struct DiskWatermarkTests {
     private static let millisecond: UInt64 = 1_000_000
 
-    /// Runs work when it is told to.
+    /// Queues tasks until the test calls `work()`.
     private final class Worker: BlockingExecutor {
         private let waiting = Mutex<[@Sendable () -> Void]>([])
         var count: Int { waiting.withLock { $0.count } }
@@ -31,8 +31,8 @@ import Testing
     private var keysAreRefused: Bool { inbox.isDiskLow.load(ordering: .relaxed) }
     private let fileSystem = SimulatedFileSystem(seed: 1)
 
-    /// Polls each 10 ms, as long as `isOver` is false.
-    /// - Returns: how many milliseconds that took.
+    /// Polls every 10 ms until `isOver` is true, for at most one second.
+    /// - Returns: the elapsed milliseconds.
     private func wait(_ watermark: DiskWatermark, _ now: inout UInt64, until isOver: () -> Bool) -> UInt64 {
         let start = now
         while !isOver(), now - start < 1_000 * Self.millisecond {
@@ -53,14 +53,14 @@ import Testing
         fileSystem.capacityBytes = 1000
         #expect(wait(watermark, &now, until: { watermark.refusal != nil }) <= 250)
         #expect(keysAreRefused)
-        // It has been low for a while when there is room again.
+        // Let space stay low for a while before freeing it.
         _ = wait(watermark, &now, until: { false })
         fileSystem.capacityBytes = 1 << 30
         #expect(wait(watermark, &now, until: { watermark.refusal == nil }) <= 50)
         #expect(!keysAreRefused)
     }
 
-    /// Its reserve is gone in a fifth of a second, which is less than the pause between two looks at an empty disk.
+    /// The reserve fills in 200 ms, which is less than the polling interval of an empty disk.
     @Test func aDiskThatFillsFastIsLookedAtMoreOften() throws {
         let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox)
         let (capacity, perStep) = (10_000_000, 25_000)
@@ -74,7 +74,7 @@ import Testing
             watermark.poll(now: now)
             worker.work()
         }
-        // A twentieth is kept free; at most 50 ms of writing are lost of it.
+        // The reserve is 5% of the disk. At most 50 ms of writes go into it.
         #expect(size <= capacity * 19 / 20 + 6 * perStep, "\(capacity - size) bytes are left")
     }
 

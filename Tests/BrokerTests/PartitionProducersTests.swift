@@ -1,5 +1,5 @@
-// What a partition knows of its producers after a restart: the same as before, from the file, from the log, or from
-// both, and nothing wrong when the file is damaged or older than the log's beginning.
+// After a restart, a partition rebuilds the same producer table from its file, its log, or both. A file that is damaged
+// or older than the start of the log causes no wrong answers.
 import Cluster
 import FileIO
 import Raft
@@ -11,7 +11,7 @@ import Testing
 @testable import Broker
 
 @Suite struct PartitionProducersTests {
-    /// Runs work at once, on the caller's thread.
+    /// Runs tasks at once, on the caller's thread.
     private final class DirectExecutor: BlockingExecutor {
         func run(_ work: @escaping @Sendable () -> Void) { work() }
     }
@@ -19,7 +19,7 @@ import Testing
     private static let folder = "data/events-0"
     private static let place = LogPlace(index: .max, term: 1, baseOffset: .max)
 
-    /// A partition over a log that stays when the node starts again.
+    /// A partition whose log survives a restart.
     private struct Node {
         let log: SegmentedLog
         let partition: Partition
@@ -36,7 +36,7 @@ import Testing
                 fileSystem: fileSystem, blocking: DirectExecutor()
             ) { Issue.record("the log is whole: \($0)") }
             machine = PartitionMachine(partition: partition, files: files)
-            // As a host does it after a start: only the last entry is looked at.
+            // Like a host after a start, pass only the last entry to the machine.
             if let last = try log.header(at: log.lastIndex) { machine.advance(to: last) }
         }
 
@@ -53,7 +53,7 @@ import Testing
             #expect(try machine.apply(entry) == .success(frames.headers[0].baseOffset))
         }
 
-        /// What the leader says of a batch; a table that has to be read first is.
+        /// Returns the leader's decision on a batch. Asks again if the producer table had to be loaded first.
         func admit(_ producer: RecordBatch.Producer) -> Admission {
             var batch = RecordBatch(producer: producer)
             batch.append(key: nil, value: [1], timestamp: 1)
@@ -68,7 +68,7 @@ import Testing
         RecordBatch.Producer(id: Int64(id), epoch: 0, baseSequence: Int32(sequence))
     }
 
-    /// Three producers by turns; the third one's batches are larger than what is read of them.
+    /// Three producers write in turn. The third one's batches are larger than the prefix that recovery reads.
     private static func write(_ numbers: Range<Int>, to node: Node) throws {
         for number in numbers {
             try node.write(batch(number % 3, number / 3), bytes: number % 3 == 2 ? 40_000 : 500)

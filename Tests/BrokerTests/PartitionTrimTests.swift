@@ -1,5 +1,5 @@
-// Removals in a partition's log: carried out where they are committed, found again when the log is opened, and
-// forgotten when another leader's entry has taken their place.
+// A prefix trim takes effect when it is committed and is found again when the log is opened. It is forgotten if another
+// leader overwrites its entry.
 import Cluster
 import FileIO
 import Records
@@ -16,7 +16,7 @@ import Testing
 
     private let fileSystem = SimulatedFileSystem(seed: 1)
 
-    /// Ten batches of one record, with a removal before offset 6 as entry 9.
+    /// Writes ten batches of one record. Entry 9 trims the records before offset 6.
     private func write() throws {
         try fileSystem.createDirectory("log")
         let log = try open()

@@ -1,5 +1,5 @@
-// Where replicas and preferred leaders go: evenly, over racks, and with as few moves as that takes; for one topic and
-// for many, on small and on large clusters. The same inputs must give the same plan on every member.
+// Replicas and preferred leaders are spread evenly over nodes and racks with few moves, for one or many topics and for
+// small or large clusters. The same inputs must give the same plan on every member.
 import Raft
 import Testing
 
@@ -84,7 +84,7 @@ import Testing
         }
     }
 
-    /// Nodes may say where they stand when they hold replicas already.
+    /// Nodes may report their racks when they already hold replicas.
     @Test func replicasThatShareARackAreSeparated() {
         let nodes = Self.nodes(6)
         let before = Placement(nodes: nodes, racks: [:])

@@ -1,4 +1,4 @@
-// Ids of idempotent producers: one block serves a thousand, many may wait for it, and none is given twice.
+// Producer IDs are allocated in blocks of 1,000. Many requests may wait for one block, and no ID is given out twice.
 import Cluster
 import Synchronization
 import Testing

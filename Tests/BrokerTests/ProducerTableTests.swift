@@ -1,5 +1,4 @@
-// The table of idempotent producers: each verdict, the bytes, and random lives of producers against a plain model that
-// remembers everything.
+// Tests the table of idempotent producers: each verdict, the encoding, and random histories against a simple model.
 import Base
 import Cluster
 import Records
@@ -67,7 +66,7 @@ import Testing
         #expect(table.count == ProducerTable.producersMax && table.endOffset == 20_000)
     }
 
-    /// Everything that was ever written, and a search through it for each question.
+    /// Keeps every written batch and searches all of them for each verdict.
     private struct Model {
         var written: [(id: Int64, epoch: Int16, first: Int64, count: Int64, offset: UInt64)] = []
 

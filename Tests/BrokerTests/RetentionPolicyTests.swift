@@ -1,4 +1,4 @@
-// Which segments go by age and by size, and the entry that removes them.
+// Tests which segments expire by age and by size, and the log entry that removes them.
 import Cluster
 import SegmentedLog
 import Testing
@@ -14,7 +14,7 @@ import Testing
         }
     }
 
-    /// - Parameter times: of the segments' newest batches.
+    /// - Parameter times: the timestamp of each segment's newest batch.
     private static func first(
         milliseconds: UInt64? = nil, bytes: UInt64? = nil, times: [Int64?], highWatermark: UInt64 = .max,
         at time: Int64 = 1_000

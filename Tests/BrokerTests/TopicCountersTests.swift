@@ -1,4 +1,4 @@
-// Which topics have counters of their own, that what was removed is counted once, and that nobody who waits is missed.
+// Tests which topics get their own counters, that a removal is counted once, and that waiters wake at their deadline.
 import Cluster
 import SegmentedLog
 import SimulatedIO
@@ -24,7 +24,7 @@ import Testing
         #expect(shared === table.counters(of: "t\(most + 1)"))
         #expect(table.counted.count == Int(most) + 1)
         #expect(table.counted.last?.name == nil && table.counted.last?.counters === shared)
-        // A change of the topic is none of its counters, and the place of a deleted one is free again.
+        // A changed topic keeps its counters. A deleted topic frees its slot.
         table.insert(Self.record("t0", id: 0))
         #expect(table.counters(of: "t0") === own)
         table.remove(Self.record("t0", id: 0))
@@ -44,9 +44,9 @@ import Testing
         let removals = RemovalCounters()
         removals.count(.size, in: partition, from: 0, to: 20, of: segments)
         removals.count(.age, in: partition, from: 0, to: 30, of: segments)
-        // The same proposal, which was thought to be lost.
+        // A retry of the same proposal.
         removals.count(.age, in: partition, from: 0, to: 30, of: segments)
-        // In the middle of a file, which goes with the rest of its records.
+        // The trim ends inside a segment, so it frees no bytes yet.
         removals.count(.request, in: partition, from: 30, to: 35, of: segments)
         #expect(removals.amount(.size).records == 20 && removals.amount(.size).bytes == 200)
         #expect(removals.amount(.age).records == 10 && removals.amount(.age).bytes == 100)

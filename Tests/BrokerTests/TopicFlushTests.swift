@@ -1,4 +1,4 @@
-// The setting `flush`: words in, words out, and nothing that an older member could not read before all know it.
+// Tests the topic setting `flush`: parsing, display, and the feature level that keeps it from older members.
 import Base
 import Cluster
 import Testing
@@ -41,7 +41,7 @@ import Testing
         #expect(alter.requiredLevel == FeatureLevel.topicFlush)
     }
 
-    /// A number of a later version must not be taken for another policy.
+    /// A policy number from a later version must not be mistaken for a known policy.
     @Test func anUnknownNumberIsUnreadable() throws {
         var settings = TopicSettings()
         settings.apply(.init(.flush, 3))

@@ -1,12 +1,12 @@
-// More calls to one server than a connection may carry: they use further connections, and may end as they like.
+// Calls that exceed one connection's limit use further connections, and each can be cancelled.
 import Synchronization
 import Testing
 
 @testable import StrataClient
 
 @Suite struct CallTransportTests {
-    /// The fake server grants 100 calls a connection. A call that waited behind them could not be cancelled: debug
-    /// builds of the transport end the process then.
+    /// The fake server allows 100 calls per connection. Cancelling a call that is queued behind them would trap in
+    /// debug builds of the transport.
     @Test func moreCallsThanAConnectionTakesCanBeCancelled() async throws {
         let count = 250
         try await FakeCluster.with(nodes: 1, script: { _ in .hang }) { cluster, endpoints in

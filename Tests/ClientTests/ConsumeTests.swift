@@ -1,5 +1,5 @@
-// Reading on when servers go away: a follow ends only with a reason, "latest" is one offset for good, and an end is an
-// end only when everything was delivered.
+// Consuming while servers fail: a follow never ends silently, "latest" is resolved to an offset only once, and a read
+// ends only after every record was delivered.
 import Foundation
 import GRPCCore
 import StrataProtocol
@@ -18,7 +18,7 @@ import Testing
     private static let stopping = RPCError(
         code: .unavailable, message: "the node is shutting down", metadata: ["strata-error": "19"])
 
-    /// Reads until `count` records have come; their first bytes.
+    /// Reads up to `count` records and returns the first byte of each.
     private func read(
         _ count: Int, _ client: StrataClient, from start: ConsumeStart, follow: Bool
     ) async throws -> [UInt8] {
@@ -31,7 +31,7 @@ import Testing
         return values
     }
 
-    /// As version 21de153 does on SIGTERM: the stream ends, and no status says why.
+    /// On SIGTERM, version 21de153 ends the stream without an error status.
     @Test func aFollowGoesOnWhenItsStreamEndsWithoutAReason() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             cluster.state.withLock { state in
@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    /// A member of a group reads anew after a failure, and must not take another topic of that name for its own.
+    /// A group member reads again after a failure. It must not mistake a new topic of the same name for its own.
     @Test func whichPartitionWasReadIsKept() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             cluster.state.withLock { $0.batches = [Data([0])] }
@@ -85,12 +85,12 @@ import Testing
         }
     }
 
-    /// A node that waits for a leader before it refuses: the refusal is no stream that lived.
+    /// The node waits for a leader before it refuses. The client must not count that time as a healthy stream.
     @Test func aReadThatIsRefusedSlowlyEndsAtItsDeadline() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             cluster.state.withLock { state in
                 state.consumeDelay = .milliseconds(1100)
-                // The sixth stream ends the test where the client would go on for ever.
+                // The sixth stream succeeds, so the test ends even if the client ignores its deadline.
                 state.onConsume = { call, _ in if call < 6 { throw Self.stopping } }
             }
             let client = try client(addresses, milliseconds: 1500)
@@ -167,7 +167,7 @@ import Testing
         }
     }
 
-    /// Streams that break at every batch, and a reader that is slower than they are.
+    /// Each stream ends after seven batches, and the buffer holds only 1000 bytes.
     @Test func severalPartitionsAreReadAtOnceWithinABound() async throws {
         try await FakeCluster.with(nodes: 2) { cluster, addresses in
             cluster.state.withLock { state in

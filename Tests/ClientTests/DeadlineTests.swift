@@ -1,6 +1,5 @@
-// A deadline is one: of all attempts, pauses, look-ups and sessions of a request together, whatever the servers do. The
-// bound here is far above the deadlines, for machines that are busy, and far below what a server that never answers
-// takes.
+// One deadline covers all attempts, pauses, look-ups and sessions of a request. The tests' bound is far above the
+// deadlines, to allow for busy machines, and far below the delay of a hanging server.
 import GRPCCore
 import NIOCore
 import NIOPosix
@@ -44,7 +43,7 @@ import Testing
         }
     }
 
-    /// The kernel takes the connection and nobody ever speaks HTTP/2 on it.
+    /// The kernel accepts the connection, but the listener never speaks HTTP/2.
     @Test func aListenerThatNeverSpeaks() async throws {
         let silent = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelOption(.autoRead, value: false)
@@ -65,7 +64,7 @@ import Testing
         try await everyRequestEndsInTime(["127.0.0.1:1"])
     }
 
-    /// A topic that must be new is not created twice, and what never left this process was not carried out.
+    /// The creation is not idempotent, but its outcome is known: the request never left this process.
     @Test func aTopicThatNobodyWasAskedForWasNotCreated() async throws {
         let client = try StrataClient(endpoints: ["127.0.0.1:1"], options: options())
         let error = await #expect(throws: ClientError.self) {
@@ -75,7 +74,7 @@ import Testing
         await client.close()
     }
 
-    /// One of two servers never answers: a request that may be sent again is, and succeeds.
+    /// Every second call hangs. The client retries the requests that are safe to repeat, and they succeed.
     @Test func aServerThatNeverAnswersIsLeftForTheNext() async throws {
         try await FakeCluster.with(nodes: 2, script: { $0 % 2 == 1 ? .hang : .honest }) { _, addresses in
             var options = ClientOptions.patient
@@ -88,8 +87,7 @@ import Testing
         }
     }
 
-    /// The batches of a pipelined producer are given up at their own deadline, not at the end of a look-up for a
-    /// leader.
+    /// A pipelined batch fails at its own deadline, without waiting for a leader look-up to end.
     @Test func aPipelinedBatchIsGivenUpAtItsDeadline() async throws {
         try await FakeCluster.with(nodes: 1, script: { _ in .fail(.errorNotEnoughReplicas) }) { _, addresses in
             let client = try StrataClient(endpoints: addresses, options: options())

@@ -1,5 +1,4 @@
-// The articles about the client show code that compiles: each line of it stands in a program of Examples, which the
-// tests build.
+// The code in the client's articles compiles: each block appears in a program in Examples, which the tests build.
 import Foundation
 import Testing
 
@@ -16,7 +15,7 @@ import Testing
             })
     }
 
-    /// Without indentation, which differs.
+    /// Strips indentation, which differs between articles and examples.
     private func lines(_ text: some StringProtocol) -> String {
         text.split(separator: "\n").map { $0.trimmingCharacters(in: .whitespaces) }.joined(separator: "\n")
     }

@@ -1,5 +1,5 @@
-// The broker of a fake node: partitions are lists of what was produced. Anything that is no record batch counts as one
-// record with these bytes as its value.
+// The broker of a fake node. A partition is a list of batches. Bytes that are not a record batch count as the value of
+// one record.
 import Foundation
 import GRPCCore
 import Records
@@ -10,7 +10,7 @@ import Synchronization
 extension FakeCluster.State {
     private static func batch(_ data: Data) -> RecordBatchView? { try? RecordBatchView(validating: Array(data)) }
 
-    /// First offset that a partition does not have.
+    /// The offset after the partition's last record.
     func end(_ partition: Int) -> UInt64 {
         logs[partition].reduce(0) { $0 + UInt64(Self.batch($1)?.count ?? 1) }
     }
@@ -33,8 +33,8 @@ extension FakeCluster.State {
         return found
     }
 
-    /// Stores a batch, or finds that it was stored.
-    /// - Returns: its offset; nil when a numbered batch is missing in front of it.
+    /// Stores a batch unless it is a duplicate.
+    /// - Returns: the batch's offset; nil if its sequence number is out of order.
     mutating func store(_ data: Data, _ partition: Int) -> UInt64? {
         let offset = end(partition)
         if let batch = Self.batch(data), batch.producer.isIdempotent {

@@ -1,5 +1,5 @@
-// A node for tests: the real protocol on a real port, with a broker that is a list of batches and does what a test
-// wants: claim not to lead, refuse, lose its answer, or break its streams.
+// A fake node that speaks the real protocol on a real port. A test can make it deny leadership, refuse requests, lose
+// answers or break streams.
 import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2
@@ -10,8 +10,7 @@ import Synchronization
 @testable import StrataClient
 
 extension ClientOptions {
-    /// Servers, client and other tests share the processors: here a slow answer says nothing. What is to run into a
-    /// deadline sets its own.
+    /// Long timeouts, because servers, client and other tests share the processors. Tests of deadlines set their own.
     static var patient: ClientOptions {
         var options = ClientOptions()
         options.pingTimeout = .seconds(60)
@@ -21,14 +20,14 @@ extension ClientOptions {
     }
 }
 
-/// What the nodes of one fake cluster share.
+/// The shared state of a fake cluster's nodes.
 final class FakeCluster: Sendable {
     struct State {
         var addresses: [String] = []
         var leader = 0
-        /// Whom metadata names as leader, when that is not the truth.
+        /// A wrong leader for the metadata to report; nil reports the real one.
         var believedLeader: Int?
-        /// What was produced to each partition.
+        /// The stored batches of each partition.
         var logs: [[Data]] = [[]]
         var batches: [Data] {
             get { logs[0] }
@@ -38,7 +37,7 @@ final class FakeCluster: Sendable {
         var received: [Data] = []
         /// Offsets of numbered batches that were stored, by partition, producer's id and sequence.
         var numbered: [[Int64]: UInt64] = [:]
-        /// The sequence that is due, by partition and producer's id.
+        /// The next expected sequence, by partition and producer id.
         var sequences: [[Int64]: Int64] = [:]
         var producerIDs: Int64 = 0
         var knowsProducers = true
@@ -46,16 +45,16 @@ final class FakeCluster: Sendable {
         /// Answers of increments, by client and sequence.
         var answers: [[UInt64]: Int64] = [:]
         var sessionsOpened: UInt64 = 0
-        /// Sessions that are not over.
+        /// Open sessions.
         var sessions: Set<UInt64> = []
         var sessionsClosed: [UInt64] = []
         /// Requests to consume, in order.
         var consumes: [Strata_V1_ConsumeRequest] = []
-        /// Batches that one stream delivers before it ends without a word; nil for all.
+        /// How many batches a stream delivers before it ends without an error; nil for all.
         var batchesPerStream: Int?
         /// How long each reading stream waits before it does anything.
         var consumeDelay = Duration.zero
-        /// Called at the beginning of each reading stream with its number from 1; what it throws ends the stream.
+        /// Called when a consume stream starts, with its number (from 1). A thrown error ends the stream.
         var onConsume: @Sendable (Int, inout State) throws -> Void = { _, _ in }
         /// Calls of any kind, for `script`.
         var calls = 0
@@ -78,7 +77,7 @@ final class FakeCluster: Sendable {
         self.script = script
     }
 
-    /// What `script` says of the call that comes next, without counting it.
+    /// Returns the scripted step of the next call without counting the call.
     func hanging() -> Step { script(state.withLock { $0.calls } + 1) }
 
     func step() -> Step {
@@ -117,9 +116,8 @@ final class FakeCluster: Sendable {
             let known = addresses
             cluster.state.withLock { $0.addresses = known }
             let result = try await body(cluster, known)
-            // A server whose task is cancelled while a call comes in drops it unread, which ends the whole process
-            // ("Deinited NIOAsyncWriter without calling finish()"): first it says that it takes no more. Calls that
-            // hang would keep it for ever.
+            // Shut down gracefully first: a cancelled server drops an arriving call unread, which traps ("Deinited
+            // NIOAsyncWriter without calling finish()"). The wait is bounded because hanging calls never end.
             for server in servers { server.beginGracefulShutdown() }
             let patience = ContinuousClock.now + .seconds(3)
             while ended.value < count, ContinuousClock.now < patience { try? await Task.sleep(for: .milliseconds(5)) }
@@ -163,7 +161,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
         return .init()
     }
 
-    /// Applies and then obeys: an answer can be lost behind a write.
+    /// Applies the increment before it follows the script, so the answer to an applied write can be lost.
     func increment(
         request: Strata_V1_IncrementRequest, context: ServerContext
     ) async throws -> Strata_V1_IncrementResponse {

@@ -1,5 +1,5 @@
-// What a member of a consumer group may hand to its reader: nothing of a partition that could be somebody else's, and a
-// partition is given up only when the reader is done with it.
+// A group member delivers no record of a partition that another member may own. It releases a partition only when its
+// reader is done with it.
 import Testing
 
 @testable import StrataClient
@@ -51,7 +51,7 @@ import Testing
         #expect(ownership.assign([second], until: later, revocationEnd: later).isEmpty)
         #expect(!ownership.hasRevoked && ownership.all == [first, second] && ownership.assigned == [second])
         #expect(await !ownership.offer(record(3, first), of: first))
-        // The reader asks for more, and gets nothing of what is gone.
+        // The reader asks for more and gets no record of the revoked partition.
         #expect(await ownership.offer(record(9, second), of: second))
         #expect(try await ownership.next()?.partition == 1)
         #expect(ownership.hasRevoked && ownership.uncommitted(includesCurrent: false) == [first: 1])
@@ -96,7 +96,7 @@ import Testing
         await #expect(throws: ClientError(.invalid, "no")) { try await failing.next() }
     }
 
-    /// The time may be over before anybody waits; then nobody would be woken.
+    /// The timeout may fire before the waiter is registered. The wait must still end.
     @Test func aWaitThatIsOverAtOnceEnds() async {
         await withTaskGroup(of: Void.self) { group in
             for _ in 0..<8 {

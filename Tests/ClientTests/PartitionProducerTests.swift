@@ -1,4 +1,5 @@
-// The pipelined producer: everything is completed once, a change of leader loses nothing, a broken stream is honest.
+// The pipelined producer: each batch completes once, a change of leader loses nothing, and a broken stream reports
+// unknown outcomes.
 import Foundation
 import GRPCCore
 import StrataProtocol
@@ -110,7 +111,7 @@ import Testing
         await client.close()
     }
 
-    /// A leader whose disk is nearly full, for example: its reason helps, and "in time" does not.
+    /// The leader's reason, such as a nearly full disk, helps the user more than a plain timeout does.
     @Test func whatTheLeaderRefusedForIsSaid() async throws {
         // A busy machine may need longer for a first answer.
         var error: ClientError?
@@ -121,12 +122,12 @@ import Testing
         #expect(error?.code == .unavailable && error?.description.contains("as the test wants") == true)
     }
 
-    /// What becomes of a batch that the leader refuses until `timeout` is over.
+    /// Returns the error of a batch that the leader refuses until `timeout` has passed.
     private func refusal(after timeout: Duration) async throws -> ClientError? {
         try await FakeCluster.with(nodes: 1, script: { _ in .fail(.errorNotEnoughReplicas) }) { _, addresses in
             var options = ClientOptions.patient
             options.requestTimeout = timeout
-            // No second attempt: what became of one that is under way at the end would be unknown.
+            // Prevent a retry: an attempt in flight at the deadline would have an unknown outcome.
             options.retryPause = timeout * 2
             let client = try StrataClient(endpoints: addresses, options: options)
             let producer = PartitionProducer(client, topic: "events", partition: 0)

@@ -1,10 +1,10 @@
-// The room that a producer's records share: whoever waits for it waits no longer than they said.
+// A wait for space in the producer's buffer ends at its timeout.
 import Testing
 
 @testable import StrataClient
 
 @Suite struct ProducerBufferTests {
-    /// The time may be over before anybody stands in the queue; then nobody would be taken out of it.
+    /// The timeout may fire before the waiter is in the queue. The wait must still end.
     @Test func aWaitForRoomThatIsOverAtOnceEnds() async {
         await withTaskGroup(of: Void.self) { group in
             for _ in 0..<8 {

@@ -1,5 +1,5 @@
-// The producer's promise: each record once and in order, whatever the way to the broker does; and where that can't be
-// known, a receipt that says so.
+// The producer stores each record once and in order despite network failures. If an outcome is unknown, the receipt
+// reports that.
 import Foundation
 import GRPCCore
 import Records
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    /// Answers that say "not written", answers that are lost behind what was written, streams that break.
+    /// The broker refuses batches, loses the answers to stored ones, and breaks streams.
     @Test func eachRecordIsStoredOnceAndInOrder() async throws {
         let script: @Sendable (Int) -> FakeCluster.Step = { call in
             switch call % 7 {
@@ -49,7 +49,7 @@ import Testing
             let (stored, received, ids) = cluster.state.withLock { ($0.batches, $0.received, $0.producerIDs) }
             #expect(try Self.values(stored) == (0..<40).map(String.init))
             #expect(ids == 1)
-            // What is sent again is the same, byte for byte.
+            // A retried batch is identical, byte for byte.
             #expect(received.count > 40 && Set(received).count == 40)
             await client.close()
         }
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    /// Each waits for its own record; what they send at the same moment travels together, and nobody waits for more.
+    /// Each sender waits for its own record. Concurrent records share a batch without any linger.
     @Test func sendersThatWaitTogetherShareBatches() async throws {
         let (senders, each) = (32, 20)
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
@@ -95,7 +95,7 @@ import Testing
         }
     }
 
-    /// A batch whose fate is never learned may have used its sequence: what comes after it has another producer's id.
+    /// A batch with an unknown outcome may have used its sequence number, so later batches get a new producer id.
     @Test func anUnknownFateIsSaidAndEndsTheProducersID() async throws {
         try await FakeCluster.with(
             nodes: 1, script: { $0 == 1 ? .honest : $0 < 1000 ? .failAfterwards(.errorRequestTimedOut) : .honest }
@@ -156,9 +156,9 @@ import Testing
                 var pending: [PendingReceipt] = []
                 for _ in 0..<2 { pending.append(try await producer.enqueue(record, to: "events")) }
                 let begun = ContinuousClock.now
-                // Room comes when the first ones are given up, or not in time.
+                // The third record gets space when the first two fail, or it times out.
                 let third = Task { try await producer.enqueue(record, to: "events").receipt }
-                // The second may have waited behind the first and was never sent: then its fate is known.
+                // The second may have been queued behind the first and never sent. Then its outcome is known.
                 for receipt in pending { await #expect(throws: ClientError.self) { try await receipt.receipt } }
                 await #expect(throws: ClientError.self) { try await third.value }
                 #expect(ContinuousClock.now - begun > .seconds(6))

@@ -1,4 +1,5 @@
-// The client against real connections: it finds leaders, retries what was not done, and stops where nobody knows.
+// The client over real connections: it finds leaders, retries requests that had no effect, and reports unknown
+// outcomes.
 import GRPCCore
 import Records
 import StrataProtocol
@@ -25,7 +26,7 @@ import Testing
         #expect(parsed == (host, 7001))
     }
 
-    /// As a lone broker in a container does, which listens on 0.0.0.0.
+    /// A single broker in a container listens on 0.0.0.0 and advertises such an address.
     @Test(arguments: ["0.0.0.0:1", "[::]:1", "127.0.0.1:0"])
     func aNodeThatNamesNoPlaceMeansItself(name: String) async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
@@ -75,7 +76,7 @@ import Testing
             }
             // An attempt that is under way at the deadline may be carried out after it.
             #expect(error?.code == .unavailable || error?.code == .unknown, "\(String(describing: error))")
-            // What would have less than a quarter of a second is not tried any more.
+            // The client starts no attempt with less than 250 ms left.
             #expect(ContinuousClock.now - begun >= .milliseconds(700))
             await client.close()
         }
@@ -140,7 +141,7 @@ import Testing
         }
     }
 
-    /// Answers get lost behind what was done; the session makes each increment count once.
+    /// Answers to applied increments are lost. The session makes each increment count once.
     @Test func aLostAnswerIsAskedForAgain() async throws {
         let timedOut = status(.deadlineExceeded, .errorRequestTimedOut)
         let broken = FakeCluster.Step.status(RPCError(code: .unavailable, message: "the connection's own words"))
@@ -151,7 +152,7 @@ import Testing
                 #expect(try await client.increment([7], by: 2) == 2 * number)
             }
             #expect(cluster.state.withLock { $0.calls } == 15)
-            // The session is over; the first attempt under it wrote nothing, so a new one is opened.
+            // The session has expired. The first attempt writes nothing, so the client opens a new session.
             cluster.state.withLock { $0.sessions = [] }
             #expect(try await client.increment([7]) == 11)
             await client.close()
@@ -221,7 +222,7 @@ import Testing
         }
     }
 
-    /// Options are a program's own, and may be anything.
+    /// An application may put any duration into the options.
     @Test(arguments: [
         (Duration.seconds(Int64.max), UInt32.max), (.seconds(Int64.min), 1), (.zero, 1), (.microseconds(1500), 1),
         (.seconds(2), 2000),

@@ -1,5 +1,5 @@
-// The client's sessions: few, opened one after the other, and ended with the client, because the cluster has room for
-// so many and one more pushes another client's out.
+// The client opens few sessions, one at a time, and closes them when it closes. The cluster limits the number of
+// sessions, so an extra one can evict another client's.
 import GRPCCore
 import StrataProtocol
 import Synchronization
@@ -15,7 +15,7 @@ import Testing
         return try StrataClient(endpoints: endpoints, options: options)
     }
 
-    /// Increments as many keys at once.
+    /// Increments `count` keys concurrently.
     private func increment(_ count: Int, _ client: StrataClient, to value: Int64) async {
         await withTaskGroup(of: Void.self) { group in
             for number in 0..<count {
@@ -54,7 +54,7 @@ import Testing
     @Test func aSessionThatIsBeingOpenedWhenTheClientClosesIsEndedToo() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             let client = try client(addresses)
-            // The connection is there, so that the opening is under way soon.
+            // Connect first, so that the request to open a session is sent promptly.
             _ = try await client.get([1])
             let write = Task { try? await client.increment([1]) }
             while !client.sessions.isOpening { await Task.yield() }

@@ -1,6 +1,5 @@
-// Files of real nodes that are gone, cut or altered between two starts, as they were in the field (issue 15, 1.1 to 1.3
-// and 6.3): a node refuses what it can't vouch for by name, or has it rebuilt; nothing that was acknowledged is
-// forgotten without a word.
+// Files of real nodes are removed, truncated or altered between two starts, as seen in the field (issue 15, 1.1 to 1.3
+// and 6.3). A node refuses the damaged group by name, or rebuilds it. It never loses acknowledged data silently.
 import Foundation
 import TestSupport
 import Testing
@@ -23,7 +22,7 @@ extension ProcessTests {
             #expect(result.status == 0, "\(result.errors)")
         }
 
-        /// What a consumer sees of the topic within a moment, through one node.
+        /// The records that a consumer reads through one node within three seconds.
         private func records(_ node: TestNode, _ cluster: TestCluster) throws -> [String] {
             let result = try Program.shell(
                 "timeout 3 Server consume --topic tt --from-beginning --endpoint :\(node.grpc) || true",
@@ -44,7 +43,7 @@ extension ProcessTests {
 
         private func flip(_ file: String, fromEndOfData distance: Int) throws {
             var bytes = try Data(contentsOf: URL(fileURLWithPath: file))
-            // Segments are reserved in advance: behind the last frame are zeros.
+            // Segments are preallocated, so zeros follow the last frame.
             let end = try #require(bytes.lastIndex { $0 != 0 }) + 1
             bytes[end - distance] ^= 4
             try bytes.write(to: URL(fileURLWithPath: file))
@@ -52,7 +51,7 @@ extension ProcessTests {
 
         // MARK: A log that is missing
 
-        /// It was taken for a new one: healthy, and offset 0 was given out again.
+        /// Regression: a missing log was treated as a new one, and offset 0 was assigned again.
         @Test(arguments: ["rm -r node1/tt-0", "rm node1/tt-0/*.log", "truncate -s 0 node1/tt-0/*.log"])
         func aLoneNodeRefusesATopicWithoutItsLog(order: String) throws {
             let cluster = try TestCluster(size: 1)
@@ -73,8 +72,8 @@ extension ProcessTests {
             #expect(text.contains("strata_groups_unavailable 1"))
         }
 
-        /// The state file of a partition whose name is too long for one bears the group's number; the copy of its
-        /// damaged folder a shortened name.
+        /// If a partition's name is too long for a file name, the state file is named after the group's number, and the
+        /// copy of the damaged folder gets a shortened name.
         @Test(arguments: [1, 249]) func aLoneNodeGoesOnWithWhatIsLeftWhenTheLossIsAccepted(letters: Int) throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
@@ -99,7 +98,7 @@ extension ProcessTests {
             #expect(["a", "b", "d"].allSatisfy { read.output.contains($0) }, "\(read.output) \(read.errors)")
         }
 
-        /// n1 and n2 acknowledged what n3 has not; n2 lost its folder. Then n3 must not lead with what it has.
+        /// n1 and n2 acknowledge records that n3 lacks, then n2 loses its folder. n3 must not become the leader.
         @Test func aMajorityOfWhichOneLostItsFolderForgetsNothing() throws {
             let cluster = try TestCluster()
             try cluster.start()
@@ -115,7 +114,7 @@ extension ProcessTests {
             try n2.start()
             try n3.start()
             usleep(3_000_000)
-            // Whether somebody leads or not: offset 1 is taken.
+            // With or without a leader, offset 1 must not be assigned again.
             let answer = try Program.shell(
                 "timeout 8 Server produce --topic tt --message wrong --endpoint :\(n3.grpc)",
                 folder: cluster.folder.path)
@@ -146,7 +145,7 @@ extension ProcessTests {
             for message in ["a", "b", "c"] { #expect(try produce(message, node, cluster).status == 0) }
             try node.stopWell()
             #expect(try verify(node, cluster).status == 0)
-            // Behind the last batch is the marker of 48 bytes that says so.
+            // A sync marker of 48 bytes follows the last batch.
             try flip(try segment(node, "tt-0"), fromEndOfData: 48 + 5)
             let verified = try verify(node, cluster)
             #expect(verified.status != 0, "\(verified.output)")
@@ -156,7 +155,7 @@ extension ProcessTests {
             #expect(node.log.contains("tt-0 is refused"), "\(node.log.suffix(1000))")
         }
 
-        /// Half a frame behind the end is what a crash leaves; it is cut, and said and counted.
+        /// A crash can leave half a frame at the end. The node truncates it, logs that and counts it.
         @Test func aTornTailIsCutAndSaid() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
@@ -181,7 +180,7 @@ extension ProcessTests {
             #expect(text.contains("strata_diagnostics_total{kind=\"torn_tail\"} 1"))
         }
 
-        /// No checksum shows a cut at a frame's boundary; a log that was idle is sealed, and the floor testifies.
+        /// No checksum detects truncation at a frame boundary. An idle log is sealed, so its durable floor does.
         @Test func aFrameThatIsCutOffAnIdleLogIsNoticedAfterAKill() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
@@ -206,7 +205,7 @@ extension ProcessTests {
             #expect(node.log.contains("accept-loss tt-0"), "\(node.log.suffix(1000))")
         }
 
-        /// The newest entry of a quiet controller is the creation of a topic; with it went all its records.
+        /// Regression: the controller's last entry created a topic, and dropping it deleted the topic's records.
         @Test func aFlippedBitDoesNotTakeATopicWithIt() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
@@ -226,7 +225,7 @@ extension ProcessTests {
             #expect(try records(node, cluster) == ["a"])
         }
 
-        /// Young logs look alike: a restore into the wrong folder was served as the other topic's records.
+        /// Regression: short logs look alike, and one restored into the wrong folder was served as another topic.
         @Test func aTopicsLogInAnothersPlaceIsRefused() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
@@ -294,8 +293,8 @@ extension ProcessTests {
             #expect(try node.get("a") == "b")
         }
 
-        /// Started from an older copy of its folder, a member has forgotten what it acknowledged since. With another
-        /// one that was away meanwhile it made a majority that went on without those records.
+        /// A member started from an old copy of its folder lacks writes that it acknowledged. Regression: it formed a
+        /// majority with a member that had been down, and those writes were lost.
         @Test func aMemberThatComesBackFromACopyOfItsFolderIsRefused() throws {
             let cluster = try TestCluster()
             try cluster.start()
@@ -329,7 +328,7 @@ extension ProcessTests {
             try eventually("the folder itself is let in") { try n3.get("a") == "new" }
         }
 
-        /// Two processes with one name and one folder's content: two votes in one term.
+        /// Two processes with the same name and copies of one folder could vote twice in a term.
         @Test func aCopyBesideTheRunningMemberIsRefused() throws {
             let cluster = try TestCluster()
             try cluster.start()
@@ -346,10 +345,10 @@ extension ProcessTests {
             try eventually("the member itself still counts") { try n1.set("a", "c") == 200 }
         }
 
-        // MARK: The last change of the members
+        // MARK: The last membership change
 
-        /// A group's commit index began at 0 at each start, so that a removed dead node was still needed and an added
-        /// one did not count: two of the three new members never elected anybody.
+        /// Regression: the commit index began at 0 after each start, so a removed node still counted and an added one
+        /// did not. Two of the three new members could not elect a leader.
         @Test func aMajorityOfTheNewMembersElectsAfterAFullStop() throws {
             let cluster = try TestCluster()
             try cluster.start()
@@ -378,7 +377,7 @@ extension ProcessTests {
             try eventually("node3 is no member any more") { try !command("status", n1).output.contains("node3") }
             #expect(try n1.set("c", "d") == 200)
             for node in [n1, n2, n4] { try node.kill() }
-            // Of node1, node2 and node4.
+            // The members are now node1, node2 and node4.
             for node in [n2, n4] { try node.start() }
             let begun = ContinuousClock.now
             try eventually("two of the three new members have a leader", seconds: 15) {

@@ -1,5 +1,5 @@
-// Nodes that listen on every address of their machine, as they do in containers: one list of peers for all, an address
-// that others can reach for each, and a log that says what happened to the cluster.
+// Nodes that listen on 0.0.0.0, as in containers: all use the same peer list, each advertises a reachable address, and
+// their logs report cluster events.
 import Foundation
 import TestSupport
 import Testing
@@ -20,14 +20,14 @@ extension ProcessTests {
 
         @Test func nodesOnEveryAddressFormACluster() throws {
             let cluster = try cluster()
-            // Told, and found among its own peers.
+            // The first node is given its address. The others find theirs in the peer list.
             cluster.nodes[0].extraArguments += ["--advertise", "localhost:\(cluster.nodes[0].grpc)"]
             try cluster.start()
             let members = try cluster.nodes[0].curl("HOST/cluster").body
             for node in cluster.nodes { #expect(members.contains("localhost:\(node.grpc)"), "\(members)") }
             #expect(!members.contains("0.0.0.0"), "\(members)")
 
-            // Two of three are gone: the third says so, by name, and says when they are back.
+            // Kill two of three nodes. The survivor logs the loss of the majority, and later its return.
             try cluster.nodes[1].kill()
             try cluster.nodes[2].kill()
             try eventually("the log says that the majority is lost") {
@@ -37,13 +37,13 @@ extension ProcessTests {
             try cluster.nodes[1].start()
             try eventually("the log says that it is back") { cluster.nodes[0].log.contains("a majority is back") }
             let log = cluster.nodes[0].log
-            // Its last line may be on its way.
+            // The last line may be incomplete.
             for line in log.prefix(upTo: log.lastIndex(of: "\n") ?? log.startIndex).split(separator: "\n") {
                 _ = try JSONDecoder().decode([String: String].self, from: Data(line.utf8))
             }
         }
 
-        /// Says whom it waits for, and why it does not reach them.
+        /// The node logs which peers it waits for and why it can't reach them.
         @Test func aFormingClusterTellsItsProgress() throws {
             let cluster = try TestCluster()
             let node = cluster.nodes[0]
@@ -53,7 +53,7 @@ extension ProcessTests {
             try eventually("the log names what is missing") { node.log.contains("1 of 3 nodes have been heard of") }
             #expect(node.log.contains("nowhere.invalid:7001: its name can't be resolved"), "\(node.log)")
             #expect(node.log.contains("connection refused"), "\(node.log)")
-            // A signal that ends a process by itself asks for the configuration here.
+            // SIGHUP reloads the configuration instead of ending the process.
             node.program?.signal(SIGHUP)
             try eventually("the configuration is read again") { node.log.contains("the configuration was read again") }
         }

@@ -1,5 +1,5 @@
-// A backup of a cluster that is being written to, and what becomes of it: a new cluster with the same content, by the
-// hashes of its state, that grows to three nodes again. A backup that was cut or altered is refused as a whole.
+// A backup taken under load restores to a new cluster with the same state hashes, which grows to three nodes again. A
+// truncated or altered backup is refused as a whole.
 import Foundation
 import TestSupport
 import Testing
@@ -25,7 +25,7 @@ extension ProcessTests {
 
         private struct Refused: Error { var answer: String }
 
-        /// A group's state in a node, as of an entry and from one on.
+        /// The hash of a group's state on a node, from entry `first` through entry `index`.
         private func hash(
             _ group: String, _ node: TestNode, through index: Int? = nil, from first: Int? = nil
         ) throws -> [String: String] {
@@ -34,7 +34,7 @@ extension ProcessTests {
             if let first { query += "&from=\(first)" }
             let answer = try node.curl("'HOST/hash?\(query)'")
             let object = try JSONSerialization.jsonObject(with: Data(answer.body.utf8)) as? [String: Any] ?? [:]
-            // Thrown, not recorded: some ask which node has the group.
+            // Throw instead of recording an issue: some callers probe which node has the group.
             guard answer.status == 200 else { throw Refused(answer: answer.body) }
             return Dictionary(
                 uniqueKeysWithValues: ["hash", "sessions", "keys"].map { ($0, "\(object[$0] ?? "")") })
@@ -80,7 +80,7 @@ extension ProcessTests {
             let written = writer.stop().acknowledged
             try ingest.wait(seconds: 20)
 
-            // Under load: what was acknowledged before is there, and nothing of a later moment without what was before.
+            // Under load: the backup holds a prefix of the writes, with all that were acknowledged before it began.
             let busy = try restore("busy", as: "busy1", in: folder)
             defer { try? busy.kill() }
             for number in before { #expect(try busy.get("w\(number)") == "v\(number)") }
@@ -93,7 +93,7 @@ extension ProcessTests {
             }
             try busy.kill()
 
-            // At rest: everything is the same, and still is when the cluster was wiped.
+            // At rest: a restore after wiping the cluster gives the same state.
             try run("Server backup quiet --endpoint :\(nodes[0].grpc)", in: folder)
             let keys = try hash("kv", nodes[0])
             let groups = "Server groups describe g --endpoint :"

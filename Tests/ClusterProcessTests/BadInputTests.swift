@@ -1,5 +1,5 @@
-// Wrong input gets one clear sentence that names the thing and the remedy, the right exit or HTTP status, and costs
-// nothing.
+// Bad input gets one clear sentence with the problem and the remedy, and the right exit or HTTP status. It has no side
+// effects.
 import Foundation
 import TestSupport
 import Testing
@@ -34,8 +34,7 @@ extension ProcessTests {
             try refused(["cluster", "status", "--endpoint", ":1"], status: 1, says: "connection refused", "--endpoint")
         }
 
-        /// Whatever is wrong with it, the node says so and leaves nothing behind: no folder, no listener, no cluster of
-        /// its own.
+        /// The node reports the file's error and creates no folder, no listener and no cluster of its own.
         @Test(arguments: [
             (#"{"strata":{"address":":21050","peers":":21051","joins":true}}"#, "strata.join"),
             (#"{"strata":{"address":":21050","peer":":21051"}}"#, "strata.peer"),
@@ -65,7 +64,7 @@ extension ProcessTests {
             #expect(!FileManager.default.fileExists(atPath: "\(folder.path)/data"))
         }
 
-        /// What was skipped on the way to a cluster of its own: a list of peers, and join as a text.
+        /// Regression: `peers` as a list and `join` as a string were ignored, so each node formed its own cluster.
         @Test func naturalTypesInTheFileMakeOneClusterOfThree() throws {
             let cluster = try TestCluster()
             for node in cluster.nodes {
@@ -148,7 +147,7 @@ extension ProcessTests {
             let path = "\(cluster.folder.path)/node1/node/keyvalue/log/00000000000000000001.log"
             let before = try Data(contentsOf: URL(fileURLWithPath: path))
             var damaged = before
-            // Behind the last frame are zeros that were written ahead.
+            // Preallocated zeros follow the last frame.
             let end = try #require(before.lastIndex { $0 != 0 })
             damaged[end / 2] ^= 0xff
             try damaged.write(to: URL(fileURLWithPath: path))
@@ -200,7 +199,7 @@ extension ProcessTests {
             let stranger = try Program.shell(
                 "Server topics reassign t 0 --to nobody --dry-run \(endpoint)", folder: cluster.folder.path)
             #expect(stranger.status == 1 && stranger.errors.contains("nobody"), "\(stranger.errors)")
-            // A group may wait for a topic; who mistyped a name must not.
+            // A group may wait for a topic to appear, but a user who mistyped the name needs an error.
             let mistyped = try Program.shell(
                 "Server consume --topic nothing --group g \(endpoint)", folder: cluster.folder.path, seconds: 20)
             #expect(mistyped.status == 1 && mistyped.errors.contains("'nothing'"), "\(mistyped.errors)")

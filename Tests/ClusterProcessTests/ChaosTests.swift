@@ -1,5 +1,4 @@
-// A few faults of a fixed seed under load, by the lab itself: what `LoadGen chaos` proves in a minute, in a few
-// seconds.
+// Short runs of `LoadGen chaos`: a few faults from a fixed seed, under load.
 import TestSupport
 import Testing
 
@@ -16,7 +15,7 @@ extension ProcessTests {
             #expect(result.output.contains(": 0 lost, 0 corrupt"), "\(result.output)")
         }
 
-        /// Set clocks and cuts that close or swallow, each with its row in the table of unavailability.
+        /// Injects clock jumps, partitions that close connections, and pauses.
         @Test func chosenFaultsAreDoneAndTheirUnavailabilityIsPrinted() throws {
             let folder = try TemporaryFolder()
             let result = try Program.shell(

@@ -1,4 +1,4 @@
-// Real processes whose wall clock is set: nothing in a node waits for it, so nothing may stand still or give up (issue
+// The wall clock of real processes jumps. No wait in a node uses that clock, so nothing may stall or time out (issue
 // 15, 7.2).
 import Foundation
 import TestSupport
@@ -8,8 +8,8 @@ import Testing
 
 extension ProcessTests {
     @Suite(.enabled(if: ClockShift.isPossible, "needs a C compiler for the false clock")) struct ClockTests {
-        /// Set back by an hour, a lone node stopped flushing, held its writers back at one memtable and refused them at
-        /// two.
+        /// Regression: with its clock set back an hour, a single node stopped flushing. It throttled writers at one
+        /// full memtable and refused them at two.
         @Test(arguments: [-3600.0, 3600.0])
         func aLoneNodeFlushesAndServesThoughTheClockIsSet(seconds: Double) throws {
             let cluster = try TestCluster(size: 1)
@@ -17,14 +17,14 @@ extension ProcessTests {
             let clock = try ClockShift(folder: cluster.folder.path, name: node.name)
             node.environment = clock.environment
             try cluster.start()
-            // Before the set clock, so that every thread has gone to sleep by the true one.
+            // Write before the jump, so that every thread starts its sleep at the true time.
             #expect(try node.set("before", "it") == 200)
             try clock.set(seconds: seconds)
             let file = "\(cluster.folder.path)/value"
             try Data(repeating: 0x61, count: 900 << 10).write(to: URL(fileURLWithPath: file))
             let begun = ContinuousClock.now
-            // 147 MB: more than two memtables, at which writes were refused for good. A slow disk may refuse one for a
-            // moment.
+            // 147 MB is more than the two memtables at which writes used to be refused permanently. A slow disk may
+            // cause a brief refusal.
             let load = try Program.shell(
                 """
                 put() {
@@ -45,7 +45,7 @@ extension ProcessTests {
             #expect(!tables.isEmpty, "no memtable was written out")
         }
 
-        /// An idle node's turns, and elections, go on by the monotonic clock.
+        /// An idle node's turns and its elections follow the monotonic clock.
         @Test func aClusterElectsAndSessionsLastThoughTheClocksAreSet() throws {
             let cluster = try TestCluster()
             var clocks: [ClockShift] = []
@@ -56,7 +56,7 @@ extension ProcessTests {
             try cluster.start()
             #expect(try cluster.nodes[0].set("before", "it") == 200)
             for (clock, seconds) in zip(clocks, [-3600.0, 3600, -86_400]) { try clock.set(seconds: seconds) }
-            // Long enough for beats, leases and the sleep of idle groups.
+            // Long enough for heartbeats and lease renewals, and for idle groups to fall asleep.
             usleep(3_000_000)
             let leader = try cluster.waitForLeader()
             #expect(try leader.set("after", "it") == 200)

@@ -22,7 +22,7 @@ extension ProcessTests {
             #expect(metrics.status == 0, "\(metrics.output)\(metrics.errors)")
             let families = metrics.output.split(separator: "\n").filter { $0.hasPrefix("# TYPE ") }
                 .map { String($0.split(separator: " ")[2]) }
-            // Of memory and disk; other families have tests of their own.
+            // Memory and disk metrics. Other families have their own tests.
             let wanted = [
                 "strata_node_info", "strata_node_healthy", "strata_log_write_seconds", "strata_memory_live_bytes",
                 "strata_memory_mapped_bytes", "strata_malloc_bytes", "strata_log_tail_bytes",
@@ -77,8 +77,7 @@ extension ProcessTests {
             #expect(consumed.output == "m1\nm2\nm3\n", "\(consumed.errors)")
         }
 
-        /// What was not synced is in the killed processes' memory only, so that an acknowledgement before the sync
-        /// shows.
+        /// Unsynced data exists only in the memory of the killed processes, which exposes an early acknowledgement.
         @Test(arguments: [["--io", "posix"], ["--io", "auto", "--engine", "hashlog"]])
         func everythingAcknowledgedSurvivesALossOfPowerEverywhere(serverArguments: [String]) throws {
             let cluster = try TestCluster()
@@ -127,7 +126,7 @@ extension ProcessTests {
             #expect(try others[0].setAgainIfUnknown("after", "it") == 200)
         }
 
-        /// From the first failed write to the end of the process: what is said, and how long it takes.
+        /// Checks the messages, and the time from the first failed write to the exit of the process.
         @Test(arguments: [1, 3])
         func aNodeWhoseDiskIsFullSaysSoAndEndsAtOnce(size: Int) throws {
             let cluster = try TestCluster(size: size)

@@ -1,5 +1,5 @@
-// A real node that runs out of descriptors because of its clients: its listeners rest, each says so once, what is
-// connected is served on, and so is everybody else when there are descriptors again.
+// Clients use up a real node's file descriptors. Each listener pauses and logs that once. Existing connections are
+// still served, and new ones are accepted when descriptors are free again.
 import Foundation
 import TestSupport
 import Testing
@@ -29,7 +29,7 @@ extension ProcessTests {
 
             deinit { close(descriptor) }
 
-            /// What comes back first; empty when nothing does.
+            /// Sends `text` and returns the first bytes of the answer, or an empty string if none comes.
             func ask(_ text: String) -> String {
                 var buffer = [UInt8](repeating: 0, count: 4096)
                 guard send(descriptor, text, text.utf8.count, Int32(MSG_NOSIGNAL)) > 0 else { return "" }
@@ -55,7 +55,7 @@ extension ProcessTests {
             try eventually("HTTP and gRPC say so: \(node.log)") {
                 lines(node, "HTTP") == 1 && lines(node, "gRPC") == 1
             }
-            // Ten rests later nobody has said it again, and who is connected is served.
+            // After ten pauses no listener has logged again, and existing connections are served.
             Thread.sleep(forTimeInterval: 1)
             #expect(["RESP", "HTTP", "gRPC"].map { lines(node, $0) } == [1, 1, 1], "\(node.log)")
             #expect(first.ask("SET k 1\r\n") == "+OK\r\n")
@@ -70,7 +70,6 @@ extension ProcessTests {
             try node.stopWell()
         }
 
-        /// The same of the listener for peers.
         @Test func theListenerForPeersRestsToo() throws {
             let cluster = try TestCluster(size: 3)
             let node = cluster.nodes[0]
@@ -87,11 +86,11 @@ extension ProcessTests {
             try eventually("the listener says so: \(node.log)") { lines(node, "peer") == 1 }
             Thread.sleep(forTimeInterval: 1)
             #expect(lines(node, "peer") == 1, "\(node.log)")
-            // Whoever is connected stays so: the cluster serves.
+            // Existing peer connections stay open, so the cluster serves requests.
             #expect(try cluster.nodes[1].set("k", "1") == 200)
             withExtendedLifetime(crowd) {}
             crowd = []
-            // A peer that was away comes in again.
+            // A restarted peer can connect again.
             try cluster.nodes[1].kill()
             try cluster.nodes[1].start()
             try cluster.waitForLeader()

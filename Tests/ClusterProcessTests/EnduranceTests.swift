@@ -1,5 +1,5 @@
-// What a cluster holds and costs, by the lab itself in its short form: a steady load on topics that keep little, and
-// partitions by the dozen whose nodes are killed. `STRATA_SOAK_SECONDS=300` makes the first a real soak.
+// Short LoadGen runs that check capacity and resource use: a steady load on topics with short retention, and dozens of
+// partitions whose nodes are killed. `STRATA_SOAK_SECONDS=300` makes the first a real soak test.
 import Foundation
 import TestSupport
 import Testing

@@ -1,5 +1,5 @@
-// Real nodes that stop while somebody follows a topic: the command goes on with another node, or with the same one when
-// it is back, and says in one sentence when nobody comes. It never ends as if it had read everything.
+// Real nodes stop while `Server consume` follows a topic. The command continues on another node or on the restarted
+// one, and fails with one sentence if no node returns. It never ends as if it had read everything.
 import Foundation
 import TestSupport
 import Testing
@@ -39,7 +39,7 @@ extension ProcessTests {
             #expect(result.status == 0 && result.output == "a\nb\nc\nd\n", "\(result.output)\(result.errors)")
         }
 
-        /// Who waits for more records must not wait when nobody can get them.
+        /// The command must stop waiting for records once its output can't be written.
         @Test(arguments: ["", "--group g"])
         func aFollowEndsWhenNobodyCanReadIt(options: String) throws {
             let cluster = try TestCluster(size: 1)
@@ -75,7 +75,7 @@ extension ProcessTests {
             try cluster.start()
             let folder = cluster.folder.path
             try produce(["a"], at: cluster.nodes[0], in: folder)
-            // The node that the command is told of stays; the partition's leader, which it reads from, is stopped.
+            // The command's endpoint stays up. The partition's leader, which it reads from, is stopped.
             let described = try Program.shell(
                 "Server topics --describe --topic t --endpoint :\(cluster.nodes[0].grpc)", folder: folder)
             let leader = try #require(
@@ -89,7 +89,7 @@ extension ProcessTests {
             #expect(result.status == 0 && result.output == "a\nb\nc\n", "\(result.output)\(result.errors)")
         }
 
-        /// Right after a start, and right after a creation: nobody is told that a topic does not exist.
+        /// A topic is not reported as unknown right after a start or right after its creation.
         @Test func aTopicThatExistsIsNeverDenied() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()

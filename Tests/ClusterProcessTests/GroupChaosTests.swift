@@ -1,7 +1,6 @@
-// Consumers as real processes that join, leave, are killed, and sleep longer than their sessions, while the node that
-// coordinates them dies in the middle of a division and every node is restarted. Judged by what the consumers wrote
-// down: no partition belongs to two of them at any time, and no committed offset is lost. STRATA_GROUP_CHAOS_ROUNDS=20
-// does it for longer.
+// Consumer processes join, leave, are killed, and pause for longer than their sessions. Their coordinator dies during a
+// rebalance, and every node restarts. The consumers' logs must show that no partition had two owners at once and that
+// no committed offset was lost. STRATA_GROUP_CHAOS_ROUNDS=20 runs longer.
 import Foundation
 import LabKit
 import StrataClient
@@ -22,11 +21,11 @@ extension ProcessTests {
             for _ in 0..<3 { try crowd.join() }
             try crowd.settle("the first members")
             for round in 1...Self.rounds {
-                // A member sleeps for longer than its session, and knows nothing of it when it wakes up.
+                // Pause a member for longer than its session. It resumes unaware of the expiry.
                 let sleeper = crowd.first
                 sleeper.signal(SIGSTOP)
                 let asleep = Date()
-                // The coordinator dies while a newcomer is being given its part.
+                // The coordinator dies while it assigns partitions to a new member.
                 try crowd.join()
                 usleep(300_000)
                 let coordinator = try await crowd.coordinator()
@@ -127,7 +126,7 @@ extension ProcessTests {
             }
         }
 
-        /// The last lines of what a member wrote, and before them the last that are no claims.
+        /// A member's last six lines other than ownership claims, followed by its last two lines.
         private static func newest(_ output: String) -> String {
             let lines = output.split(separator: "\n")
             return (lines.filter { !$0.hasPrefix("owns ") }.suffix(6) + lines.suffix(2)).joined(separator: "\n")

@@ -1,5 +1,5 @@
-// Two consumers of one group as real processes, one of which is killed, and then the node that coordinates the group.
-// Each partition is read by one of them at a time, nothing is missed, and no committed offset goes back.
+// Two consumer processes share a group, and one is killed. Each partition has one reader at a time, no record is
+// missed, and no committed offset decreases.
 import Foundation
 import TestSupport
 import Testing

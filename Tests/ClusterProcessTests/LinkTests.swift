@@ -1,5 +1,5 @@
-// Real processes, each in a network namespace, whose packets are lost without a word: a way that heals is used at once,
-// however long it was cut (issue 15, 7.3). Needs root and iproute2.
+// Real processes in network namespaces whose packets are dropped silently. A healed link is used at once, however long
+// it was cut (issue 15, 7.3). Needs root and iproute2.
 import Base
 import Foundation
 import LabKit
@@ -19,7 +19,7 @@ extension ProcessTests {
             return try EmbeddedCluster(options, serverExecutable: Program.server)
         }
 
-        /// Writes a key. Returns the status and, of a request that failed, what the node said.
+        /// Writes a key. Returns the status, followed by the node's answer if the request failed.
         private static func set(_ key: String, at node: EmbeddedNode, _ folder: TemporaryFolder) throws -> String {
             let answer = try Program.shell(
                 "curl -s -m 5 -w '%{stderr}%{http_code}' 'http://\(node.http)/put?key=\(key)&val=v'",
@@ -27,9 +27,8 @@ extension ProcessTests {
             return answer.errors == "200" ? "200" : "\(answer.errors) \(answer.output)"
         }
 
-        /// The last retransmission before the end of the cut comes after 6.2 s, the next after 12.6 s: without help the
-        /// way would be used again 3.6 s after it has healed, each time. A machine that other programs keep busy may be
-        /// late now and then.
+        /// TCP retransmits 6.2 s and 12.6 s after the cut begins, so TCP alone would always resume 3.6 s after the link
+        /// heals. The test tries three times because a busy machine is sometimes late.
         @Test(arguments: [["--transport", "tcp"], ["--transport", "grpc"]])
         func aHealedWayIsUsedAgainWithinASecond(arguments: [String]) throws {
             let isInTime = try (1...3).contains { _ in
@@ -40,8 +39,8 @@ extension ProcessTests {
             #expect(isInTime)
         }
 
-        /// Seconds from the end of a cut of nine until the node that was cut off has what it missed, and until it takes
-        /// a write that needs it.
+        /// Isolates a node for 9 s. Returns the seconds from healing until the node has caught up, and until a write
+        /// that needs it is acknowledged.
         private static func timesAfterACut(_ arguments: [String]) throws -> (caughtUp: Double, written: Double) {
             let folder = try TemporaryFolder()
             let cluster = try Self.cluster(folder, arguments)
@@ -68,8 +67,8 @@ extension ProcessTests {
             return (caughtUp, MonotonicClock.seconds(from: healedAt, to: MonotonicClock.now()))
         }
 
-        /// A client keeps its connections over a cut; the retransmission that would show it the healed way comes up to
-        /// as long after the cut as the cut was long.
+        /// A client keeps its connections during a cut. After healing, the next TCP retransmission can take as long as
+        /// the cut lasted.
         @Test func aClientUsesAHealedWayAgainWithinTwoSeconds() async throws {
             for _ in 1...3 where try await Self.waitAfterACut() < .seconds(2) { return }
             Issue.record("in none of three times")

@@ -10,8 +10,8 @@ extension ProcessTests {
             try Program.shell("Server cluster \(line) --endpoint :\(node.http)", folder: cluster.folder.path)
         }
 
-        /// In how many groups a member votes, as `Server cluster status` prints it: "2/2". The column is found by its
-        /// title, for the next one has the same form and says in how many groups the member still learns.
+        /// The number of groups in which a member votes, as `Server cluster status` prints it: "2/2". Finds the column
+        /// by its title, because the learner column next to it has the same form.
         private func votes(of name: String, from node: TestNode, _ cluster: TestCluster) throws -> String {
             let lines = try command("status", node, cluster).output.split(separator: "\n").map {
                 $0.split(separator: " ")
@@ -41,7 +41,7 @@ extension ProcessTests {
             try eventually("node4 votes for the controller and the keys") {
                 try votes(of: "node4", from: cluster.nodes[1], cluster) == "2/3"
             }
-            // The first node goes, which may well be the leader.
+            // Remove the first node, which may be the leader.
             let victim = cluster.nodes[0]
             _ = try command("transfer node1", cluster.nodes[1], cluster)
             let removed = try command("remove node1", cluster.nodes[1], cluster)
@@ -56,7 +56,7 @@ extension ProcessTests {
             let written = writer.stop()
             #expect(written.acknowledged.count > 20)
             for number in written.acknowledged { #expect(try left[number % 3].get("w\(number)") == "v\(number)") }
-            // It is told that it was removed, whenever it comes.
+            // A removed node is told so whenever it starts again.
             try victim.start()
             let again = try #require(try victim.program?.wait(seconds: 20))
             #expect(again.status == 1 && again.errors.contains("was removed from cluster"), "\(again.errors)")
@@ -101,7 +101,7 @@ extension ProcessTests {
             for number in written.acknowledged { #expect(try others[number % 2].get("w\(number)") == "v\(number)") }
         }
 
-        /// What a node says of where the members are: by its metadata and by its refusal of what only a leader does.
+        /// The members' addresses by name, as the node's `/cluster` reports them.
         private func addresses(by node: TestNode, _ cluster: TestCluster) throws -> [String: String] {
             let answer = try node.curl("HOST/cluster")
             let object = try JSONSerialization.jsonObject(with: Data(answer.body.utf8)) as? [String: Any]
@@ -132,7 +132,7 @@ extension ProcessTests {
                     try addresses(by: $0, cluster)["node2"] == "127.0.0.1:\(moved.grpc)"
                 }
             }
-            // A leader hint is the new address: a produce through the other node goes there.
+            // The leader hint carries the new address, so a produce through the other node reaches it.
             _ = try command("transfer node2", first, cluster)
             try eventually("node2 leads") { try first.status()["leader"] as? String == "node2" }
             let produced = try Program.shell(
@@ -146,7 +146,7 @@ extension ProcessTests {
             }
             try first.kill()
             try eventually("the moved one and the third are a quorum") { try third.set("last", "3") == 200 }
-            // And so after a restart of the third alone, from what it stored.
+            // After another restart the third node uses the address that it stored.
             try third.kill()
             try third.start()
             try eventually("it is found again") { try third.get("last") == "3" }
@@ -171,7 +171,7 @@ extension ProcessTests {
             try eventually("all know all new addresses") {
                 try cluster.nodes.allSatisfy { try addresses(by: $0, cluster) == wanted }
             }
-            // From now on the hints are not needed.
+            // From now on --peers is not needed.
             for node in cluster.nodes { _ = try node.stop() }
             for node in cluster.nodes { node.peers = [] }
             for node in cluster.nodes { try node.start() }

@@ -1,5 +1,5 @@
-// What a node's `/metrics` says after records went in and out through the commands: promtool accepts it, the numbers
-// are those of the records, and every family is explained in Docs/Metrics.md.
+// A node's `/metrics` after the commands produced and consumed records: promtool accepts it, the counts are right, and
+// Docs/Metrics.md explains every family.
 import Foundation
 import TestSupport
 import Testing

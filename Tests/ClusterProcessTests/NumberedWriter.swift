@@ -37,7 +37,7 @@ final class NumberedWriter: @unchecked Sendable {
     /// Numbers that were acknowledged so far.
     var acknowledged: [Int] { state.withLock(\.acknowledged) }
 
-    /// Seconds between two writes that were acknowledged one after the other, at most.
+    /// The longest time between two consecutive acknowledgements, in seconds.
     var longestGap: Double { state.withLock(\.longestGap) }
 
     func stop() -> (acknowledged: [Int], failed: Int) {

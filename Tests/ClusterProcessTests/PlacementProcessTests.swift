@@ -1,6 +1,5 @@
-// Where the partitions of a topic are when there are more members than replicas, with real processes and while records
-// come in: spread evenly, anew when a member joins, and made whole when one is gone for good. No record that was
-// acknowledged may be missing or stand elsewhere.
+// Partition placement with more members than replicas, on real processes under load. Replicas are spread evenly,
+// rebalanced when a member joins, and replaced when one is removed. Every acknowledged record keeps its offset.
 import Foundation
 import TestSupport
 import Testing
@@ -49,7 +48,7 @@ extension ProcessTests {
             var groups: [Group]
         }
 
-        /// Numbers, one after the other, that a producer sends until the file `ingest` is gone.
+        /// A producer that sends consecutive numbers until the file `ingest` is removed.
         private struct Ingest {
             private let folder: String
             private let producer: Program
@@ -82,7 +81,7 @@ extension ProcessTests {
             }
         }
 
-        /// The numbers in the topic by where they are, as `t-3 @ 17`.
+        /// The numbers in the topic, keyed by position, such as `t-3 @ 17`.
         private func stored(_ node: TestNode, in folder: String) throws -> [String: String] {
             struct Record: Decodable {
                 var partition: Int
@@ -99,7 +98,7 @@ extension ProcessTests {
             return Dictionary(uniqueKeysWithValues: records.map { ("t-\($0.partition) @ \($0.offset)", $0.value) })
         }
 
-        /// Waits until every partition has its three replicas and they are spread evenly; with `leaders`, they too.
+        /// Waits until every partition has three replicas, spread evenly. With `leaders`, leaders must be even too.
         private func waitUntilEven(_ nodes: [TestNode], leaders: Bool, _ what: String) throws {
             var last: Spread?
             do {

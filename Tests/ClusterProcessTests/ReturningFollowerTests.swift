@@ -1,5 +1,5 @@
-// What a follower costs that comes back: the bytes that its leaders send it stay near what it lacks (issue 15, 7.1; it
-// was a hundred times as much, once for each heartbeat that had waited in a socket).
+// Leaders send a returning follower little more than it lacks. They once sent a hundred times as much: one copy for
+// each heartbeat that had waited in a socket (issue 15, 7.1).
 import Base
 import Foundation
 import LabKit
@@ -41,10 +41,10 @@ extension ProcessTests {
                 #expect(try leader.set("k\(number)", value) == 200)
                 lacked += value.utf8.count
             }
-            // What it is sent in the last seconds is heartbeats.
+            // From here on the follower is sent only heartbeats.
             let restAt = ContinuousClock.now
             let rest = try sent()
-            // So long that some hundred heartbeats wait for it.
+            // Wait until a few hundred heartbeats are queued for the follower.
             while ContinuousClock.now - stoppedAt < .seconds(8) { usleep(50_000) }
             let returning = try sent()
             let heartbeatsPerSecond = (returning - rest) / ((ContinuousClock.now - restAt) / .seconds(1))
@@ -63,11 +63,11 @@ extension ProcessTests {
                     + "\(Int(afterReturn)) of it after its return, "
                     + "beside \(Int(heartbeatsPerSecond)) bytes of heartbeats a second")
             #expect(afterReturn < 1.5 * Double(lacked))
-            // Also with what had left for it before its leader missed it.
+            // The bound also holds with the bytes sent before the leader noticed the pause.
             #expect(whole < 1.5 * Double(lacked))
         }
 
-        /// Several groups, a way that loses what is sent, and connections made anew.
+        /// With several groups, a link that drops packets, and new connections.
         @Test(
             .enabled(if: NamespaceNetwork.isPossible, "needs root and iproute2 for network namespaces"),
             arguments: [["--transport", "tcp"], ["--transport", "grpc"]])

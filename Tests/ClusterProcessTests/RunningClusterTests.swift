@@ -1,5 +1,5 @@
-// LoadGen against a cluster that lives on: one address of any listener is enough, and nothing of a run stays behind,
-// however it ended. What it measures meanwhile is seen by Debian's Prometheus.
+// LoadGen against an existing cluster: the address of any one listener is enough, and a run leaves no data behind,
+// however it ends. Debian's Prometheus sees its live metrics.
 import Foundation
 import TestSupport
 import Testing
@@ -24,7 +24,7 @@ extension ProcessTests {
             try cluster.start()
             _ = try cluster.nodes[0].set("mine", "x")
             let before = try contents(of: cluster)
-            // Killed in the middle, with keys and topics written: the next run removes them.
+            // Kill a run after it wrote keys and topics. The next run removes them.
             let killed = try Program.startShell(
                 "exec LoadGen search kv_write --from 1k --endpoints :\(cluster.nodes[0].resp) --no-write --debug-ok",
                 folder: cluster.folder.path, name: "killed")
@@ -36,7 +36,7 @@ extension ProcessTests {
             let run = try loadGen(
                 "sweep kv_write --slo 'max<10s' --rates 500 --duration 1 --results found "
                     + "--endpoints :\(cluster.nodes[1].http)", in: cluster)
-            // 99: on a busy machine no rate may keep the objective.
+            // Status 99: a busy machine may miss the objective at every rate.
             #expect([0, 99].contains(run.status), "\(run.output)\(run.errors)")
             #expect(run.errors.contains("removed what a run left that did not end by itself"), "\(run.errors)")
             #expect(run.errors.contains("This run writes topics that end with"), "\(run.errors)")
@@ -62,7 +62,7 @@ extension ProcessTests {
             #expect(after.topics == before.topics, "\(run.errors)")
         }
 
-        /// Scraped and written to at once, with a Pushgateway that is not there.
+        /// Uses scraping and remote write together, with an unreachable Pushgateway.
         @Test(.enabled(if: FileManager.default.fileExists(atPath: "/usr/bin/prometheus")))
         func prometheusSeesARunUnderWay() throws {
             let cluster = try TestCluster(size: 1)
@@ -89,7 +89,7 @@ extension ProcessTests {
                     + "--endpoints :\(cluster.nodes[0].grpc) "
                     + "--metrics-listen :\(live) --remote-write \(url)/api/v1/write "
                     + "--push-gateway http://127.0.0.1:\(nobody)", in: cluster)
-            // 99: on a busy machine no rate may keep the objective.
+            // Status 99: a busy machine may miss the objective at every rate.
             #expect([0, 99].contains(run.status), "\(run.output)\(run.errors)")
             let warnings = run.errors.split(separator: "\n").filter { $0.contains("the run goes on without it") }
             #expect(warnings.count == 1 && warnings[0].contains("the Pushgateway"), "\(warnings)")

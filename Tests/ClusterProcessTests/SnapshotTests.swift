@@ -1,5 +1,5 @@
-// Real processes whose logs are cut: a node that was away for longer than the log reaches back comes back by a snapshot
-// over real sockets, serves what the others serve, and survives the loss of its own memory right after.
+// Real processes with truncated logs. A node that needs entries the log no longer has receives a snapshot over real
+// sockets, serves the same data as the others, and survives a kill right afterwards.
 import Foundation
 import TestSupport
 import Testing
@@ -30,8 +30,8 @@ extension ProcessTests {
             #expect(try away.get("after") == "it")
             #expect(try away.get("before") == "it")
             for number in 0..<30 { #expect(try away.get("k\(number)") == "\(number)\(value)") }
-            // One that reads, two that write, one that hashes, and over TCP two that send and two that receive; no
-            // thread that serves clients.
+            // Low-priority threads: one reads, two write, one hashes, and with TCP two send and two receive. Threads
+            // that serve clients keep their priority.
             for node in cluster.nodes {
                 #expect(try Self.niceThreads(of: node) <= (serverArguments[1] == "tcp" ? 8 : 4))
             }
@@ -42,7 +42,7 @@ extension ProcessTests {
             for number in 0..<30 { #expect(try away.get("k\(number)") == "\(number)\(value)") }
         }
 
-        /// How many threads of a node let others go first.
+        /// The number of the node's threads with a positive nice value.
         private static func niceThreads(of node: TestNode) throws -> Int {
             let tasks = "/proc/\(try #require(node.program).identifier)/task"
             return try FileManager.default.contentsOfDirectory(atPath: tasks).filter { task in
@@ -50,7 +50,7 @@ extension ProcessTests {
                 guard let stat = try? String(contentsOfFile: "\(tasks)/\(task)/stat", encoding: .utf8),
                     let end = stat.lastIndex(of: ")")
                 else { return false }
-                // Behind the name the third field comes first; the nineteenth is the niceness (proc(5)).
+                // Field 3 follows the name, and field 19 is the nice value (proc(5)).
                 return (Int(stat[end...].split(separator: " ")[17]) ?? 0) > 0
             }.count
         }

@@ -1,12 +1,12 @@
-// Standard streams that can't be written, are closed, or lose their reader: a node goes on whatever becomes of its log,
-// and a command whose answer nobody got has failed.
+// Standard streams that are full, closed or without a reader. A node keeps running if its log fails. A command fails if
+// it can't write its answer.
 import Foundation
 import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite struct StandardStreamTests {
-        /// Starts a node by a line of shell, and says what the process has in place of its standard streams.
+        /// Starts a node from a shell and returns the targets of its descriptors 0 to 2.
         private func serves(_ options: String, streams: String) throws -> [String] {
             let folder = try TemporaryFolder()
             let ports = try (0..<3).map { _ in try freePort() }
@@ -33,7 +33,7 @@ extension ProcessTests {
             _ = try serves("--log-format \(format)", streams: "2> >(exec true)")
         }
 
-        /// What is written to a stream must never reach a file or a socket that took its place.
+        /// Output to a closed stream must never reach a file or socket that reused its descriptor.
         @Test func closedStreamsAreNobodysPlace() throws {
             let opened = try serves("", streams: "<&- >&- 2>&-")
             #expect(opened == ["/dev/null", "/dev/null", "/dev/null"])

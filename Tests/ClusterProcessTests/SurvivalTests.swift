@@ -1,5 +1,4 @@
-// What is left when the worst happened: a disk that something else has filled to the last byte, a majority that is lost
-// for good, members that are gone without a word.
+// Disasters: another program fills the disk, a majority is lost permanently, members vanish.
 import Foundation
 import TestSupport
 import Testing
@@ -27,7 +26,7 @@ extension ProcessTests {
             try node.start()
             try eventually("it takes keys") { try node.set("a", "b") == 200 }
             #expect(try node.set("c", "d") == 200)
-            // Ten MiB are left of twenty that it wants for itself.
+            // Leave 10 MiB free; the node reserves 20.
             let fill = "fallocate -l $(( ($(df --output=avail -k node1 | tail -1) - 10240) * 1024 )) node1/other"
             #expect(try Program.shell(fill, folder: path).status == 0)
             try eventually("it takes no more keys") { try node.set("e", "f") == 503 }
@@ -62,7 +61,7 @@ extension ProcessTests {
                 return try cluster.waitForLeader() === leader
             }
             #expect(try leader.set("before", "1") == 200)
-            // Five MiB are left of ten that a follower keeps.
+            // Leave 5 MiB free; a follower reserves 10.
             let fill = "fallocate -l $(( ($(df --output=avail -k node3 | tail -1) - 5120) * 1024 )) node3/other"
             #expect(try Program.shell(fill, folder: path).status == 0)
             try eventually("it says so") { try follower.status()["disk"] as? String == "full" }
@@ -72,7 +71,7 @@ extension ProcessTests {
             #expect(follower.log.contains("it votes and serves what it has"), "\(follower.log)")
             #expect(try follower.curl("'HOST/get?key=before&consistency=stale'").status == 200)
             #expect(try follower.curl("'HOST/get?key=k19&consistency=stale'").status == 404)
-            // It hears its leader all the time, and yet has been behind for longer than that.
+            // The follower is in contact with its leader, but it has lagged for longer than the staleness bound.
             try eventually("two seconds are over") {
                 try follower.curl("'HOST/get?key=k19&consistency=stale&maxStaleness=2000'").status == 503
             }

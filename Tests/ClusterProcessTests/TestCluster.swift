@@ -5,7 +5,7 @@ import TestSupport
 /// One node's command line and, while it runs, its process.
 final class TestNode {
     let name: String
-    /// Another one moves the node at its next start.
+    /// The gRPC port. Changing it moves the node at its next start.
     var grpc: Int
     let http: Int
     let resp: Int
@@ -13,7 +13,7 @@ final class TestNode {
     var peers: [Int] = []
     var extraArguments: [String] = []
     var environment: [String: String] = [:]
-    /// Words before the command line.
+    /// A prefix for the command line, such as `prlimit` with its options.
     var entry: [String] = []
     private(set) var program: Program?
     private var starts = 0
@@ -48,14 +48,14 @@ final class TestNode {
         program = nil
     }
 
-    /// SIGTERM, and the end that it asks for.
+    /// Sends SIGTERM and waits for the process to exit.
     func stop() throws -> ProgramResult? {
         program?.signal(SIGTERM)
         defer { program = nil }
         return try program?.wait(seconds: 10)
     }
 
-    /// As ``stop()``; throws what the node said when it does not end with 0.
+    /// Like ``stop()``, but throws with the node's log if the exit status is not 0.
     func stopWell() throws {
         guard let end = try stop() else { throw TestFailure("\(name) does not run") }
         guard end.status == 0 else {
@@ -88,8 +88,8 @@ final class TestNode {
         ).status
     }
 
-    /// As ``set(_:_:)``, right after the loss of a leader: what was on its way to it has an unknown outcome (504), and
-    /// is written once more. That changes nothing if the first was applied.
+    /// Like ``set(_:_:)``, but retries once after an unknown outcome (504), which the loss of a leader can cause. The
+    /// retry is harmless if the first write was applied.
     func setAgainIfUnknown(_ key: String, _ value: String) throws -> Int {
         let status = try set(key, value)
         return status == 504 ? try set(key, value) : status

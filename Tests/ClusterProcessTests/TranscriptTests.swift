@@ -33,7 +33,7 @@ extension ProcessTests {
         /// Each command that the page names in its sentences is typed in one of its transcripts.
         @Test func everyCommandForOperatorsIsTyped() throws {
             let page = try String(contentsOfFile: "\(Self.package)/Docs/Operations.md", encoding: .utf8)
-            // Those for several machines, whose prompts name them, are typed by Tests/Scripts/check-topologies.
+            // Tests/Scripts/check-topologies runs the commands whose prompt names a machine.
             let typed = page.matches(of: /(?m)^ *\w*\$ .+$/).map(\.output).joined(separator: "\n")
             let named = Set(
                 page.matches(of: /`Server((?:\s+[a-z][a-z-]*)+)/).map { match in
@@ -78,7 +78,7 @@ private final class TranscriptShell {
         return try String(contentsOfFile: "\(answer).whole", encoding: .utf8)
     }
 
-    /// Starts a program in the background and waits until it serves; one of several, until it answers.
+    /// Starts a server in the background and waits until it is healthy or, for a cluster member, until it answers.
     func startServer(_ command: String) throws {
         let log = "server\(count).log"
         _ = try type(":")
@@ -104,11 +104,11 @@ private final class TranscriptShell {
 private struct TranscriptStep {
     var command: String
     private(set) var shown: [String] = []
-    /// Whoever types it ends it with Ctrl-C, having seen the answer.
+    /// Whether the user ends the command with Ctrl-C after seeing the answer.
     private(set) var isInterrupted = false
 
-    /// The commands in the console blocks of a Markdown page. One begins with `$ ` and goes on behind a backslash; its
-    /// answer ends where the next one begins, or the block.
+    /// The commands in the console blocks of a Markdown page. A command begins with `$ ` and continues after a
+    /// backslash. Its answer ends at the next command or at the end of the block.
     static func steps(of page: String) -> [Self] {
         var steps: [Self] = []
         var isInBlock = false
@@ -130,8 +130,8 @@ private struct TranscriptStep {
         return steps
     }
 
-    /// Whether the page shows this answer: `…` stands for anything within a line, and alone on the last line for the
-    /// rest.
+    /// Whether `answer` matches the page. `…` matches anything within a line; alone on the last line it matches all
+    /// remaining lines.
     func allows(_ answer: String) -> Bool {
         var lines = answer.split(separator: "\n").map(String.init)
         var shown = shown

@@ -1,14 +1,13 @@
-// What an upgrade must not break: a data folder that an earlier version wrote opens with all that it holds, and a
-// cluster whose nodes are restarted one after the other takes every write.
+// Upgrades: a data folder of an earlier version opens with all its data, and a rolling restart loses no write.
 import Foundation
 import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite struct UpgradeTests {
-        /// Folders in Tests/Fixtures/Node, each written by the last version of a feature level: five keys, and twenty
-        /// records in the two partitions of `events`. They are never written anew: a new level gets a new one. That of
-        /// level 0 is from commit 86c8918, before there were levels.
+        /// Each folder in Tests/Fixtures/Node was written by the last version of a feature level. It holds five keys,
+        /// and twenty records in the two partitions of `events`. Never regenerate one; add a folder for each new level.
+        /// Level 0 is from commit 86c8918, before there were levels.
         @Test(arguments: ["level-0", "level-2", "level-3", "level-4"])
         func aFolderOfAnEarlierVersionOpens(name: String) throws {
             let folder = try TemporaryFolder()
@@ -29,8 +28,7 @@ extension ProcessTests {
             #expect(try node.set("key6", "value6") == 200)
         }
 
-        /// The nodes begin as an earlier version would: what is new in the next one is not used before the last of them
-        /// has been replaced.
+        /// The nodes start at an earlier feature level. New features stay unused until the last node is upgraded.
         @Test func aRollingUpgradeLosesNoWriteAndRaisesTheLevelAtItsEnd() throws {
             let cluster = try TestCluster()
             for node in cluster.nodes { node.extraArguments = ["--feature-level", "1"] }
@@ -53,13 +51,13 @@ extension ProcessTests {
             let written = writer.stop().acknowledged
             #expect(written == Array(1...written.count))
             for number in written { #expect(try cluster.nodes[number % 3].get("w\(number)") == "v\(number)") }
-            // Loosely: a client here is a process for each write, and the machine has other work. LoadGen measures it.
+            // A loose bound: each write starts a process, and the machine may be busy. LoadGen measures the gap.
             #expect(gap < 2, "no write was taken for \(gap) s")
             try eventually("all members can read more") { try level(at: first) ?? 0 > 1 }
             let reached = try level(at: first) ?? 0
             let status = try Program.shell("Server cluster --endpoint :\(first.http)", folder: first.folder)
             #expect(status.output.contains(", feature level \(reached)\n"), "\(status.output)")
-            // The way back is closed from here on.
+            // From here on a downgrade is refused.
             let last = cluster.nodes[2]
             try last.stopWell()
             last.extraArguments = ["--feature-level", "1"]

@@ -1,5 +1,4 @@
-// Entries that a worker applies: the host goes on meanwhile, the order of the log is kept, and nobody sees a state that
-// is half applied.
+// While a worker applies entries, the host keeps running, log order is kept, and no reader sees a half-applied state.
 import Raft
 import SegmentedLog
 import Testing
@@ -60,7 +59,7 @@ import Testing
         }
     }
 
-    /// Whoever hashes the state must find it as of the entry that is named.
+    /// An apply waiter, such as the state hash, must see the state at exactly the index that it is given.
     @Test func aMomentNeverFallsIntoAWorkersTask() throws {
         let machine = ScriptedMachine()
         machine.slow = [7]

@@ -1,4 +1,4 @@
-// The memory of chunks: no two hold the same, what comes back is used again, and what is kept is bounded.
+// Tests `ChunkPool`: slots don't overlap, returned slots are reused, and the number of idle slots is bounded.
 import FileIO
 import Memory
 import Testing
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    /// A chunk that fits no slot would meet fresh memory each time.
+    /// A chunk larger than a slot would need a new allocation each time.
     @Test func whatMembersSendFits() {
         #expect(SnapshotSettings().chunkBytes <= ChunkPool.slotBytes)
     }

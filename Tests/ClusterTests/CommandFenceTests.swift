@@ -1,5 +1,5 @@
-// What may be proposed: nothing that a replica could not read, wherever it came from, and nothing that an older member
-// could not read.
+// A command is proposed only if every replica can read it, including older members. This holds for commands from
+// clients and from peers.
 import Base
 import Raft
 import SegmentedLog
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    /// A member that is down may be older: nothing else can be done, but the answer says which one and what to do.
+    /// A member that is down may run an older version, so the command fails. The error names the member and the remedy.
     @Test func aFencedCommandThatGivesUpNamesTheMembersThatAreMissing() throws {
         let node = try LoneHost(size: 3)
         try node.add(Self.group, ScriptedMachine())
@@ -113,7 +113,7 @@ import Testing
         #expect(why.contains("(not known of node3)") && why.contains("start") && why.contains("remove"), "\(why)")
     }
 
-    /// A producer that asks for an id during an upgrade does without one, at once.
+    /// During an upgrade, a request for a producer ID fails at once, so the producer can continue without one.
     @Test func aCommandThatDoesNotWaitIsRefusedAsSoonAsAnOlderMemberIsKnown() throws {
         let node = try LoneHost(size: 3)
         try node.add(Self.group, ScriptedMachine())
@@ -149,7 +149,7 @@ import Testing
         return answer
     }
 
-    /// `SET k; DEL k; SET k` on one connection, while the level is about to rise: carried out in this order.
+    /// `SET k; DEL k; SET k` on one connection must run in this order while the feature level is about to rise.
     @Test func aWriteDoesNotOvertakeACommandThatWaitsForTheLevel() throws {
         let node = try LoneHost(size: 1)
         let machine = ScriptedMachine()
@@ -170,7 +170,7 @@ import Testing
         }
     }
 
-    /// A member that is older holds back nothing but the new command, which is not carried out later either.
+    /// An older member blocks only the new command. Once that command has failed, it never runs.
     @Test func aWriteDoesNotWaitForALevelThatMayNeverCome() throws {
         let node = try LoneHost(size: 1)
         let machine = ScriptedMachine()
@@ -200,7 +200,7 @@ import Testing
         for bytes in [[], [16], [16, 0, 0, 0, 0], [16, 1, 0, 0, 0, 0], [1, 1, 0, 0, 0]] as [[UInt8]] {
             #expect(FeatureLevel.level(in: bytes[...]) == nil)
         }
-        // Of a member that is older, or was never heard, nothing is assumed.
+        // The host assumes no level for a member that has not reported one.
         let three = try LoneHost(size: 3)
         three.host.noteSupport(of: three.members[1].id, level: 1)
         #expect(three.host.featureLevels[three.members[2].id] == nil)

@@ -1,4 +1,4 @@
-// Nodes that know only addresses become one cluster, in every order of hearing each other, and let nobody else in.
+// Nodes that know only addresses form one cluster, in any order of contact, and refuse all other nodes.
 import Base
 import Cluster
 import Testing

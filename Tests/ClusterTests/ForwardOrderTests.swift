@@ -1,5 +1,4 @@
-// Two writes of one connection on their way through a follower while the leader changes: when both are answered as
-// done, the first one was carried out first.
+// A follower forwards two writes of one connection while the leader changes. If both succeed, they ran in order.
 import Base
 import Raft
 import SegmentedLog
@@ -10,7 +9,7 @@ import Testing
 @Suite struct ForwardOrderTests {
     private static let group = GroupID(rawValue: 16)
 
-    /// A follower of a cluster of three, and what the test says in the name of the others.
+    /// A follower in a cluster of three. The test plays the other two members.
     private struct Follower {
         let node: LoneHost
 
@@ -19,7 +18,7 @@ import Testing
             try node.add(ForwardOrderTests.group, ScriptedMachine())
         }
 
-        /// The other member with this number (1 or 2) leads.
+        /// Delivers a heartbeat that shows member `other` (1 or 2) as the leader.
         func lead(_ other: Int, term: Term) {
             let leader = node.members[other]
             var writer = ByteWriter()
@@ -40,7 +39,7 @@ import Testing
             node.run(turns: 1)
         }
 
-        /// What was forwarded so far: to whom, under which request number, and the first byte of the command.
+        /// The proposals forwarded so far: receiver, request number, and the first byte of the command.
         var forwarded: [(to: NodeID, request: UInt64, command: UInt8)] {
             node.sent.flatMap { batch in
                 batch.messages.compactMap { message in
@@ -57,7 +56,7 @@ import Testing
         }
     }
 
-    /// The old leader sends the first write back when the second could already go to the new one.
+    /// The old leader refuses the first write when the second could already go to the new leader.
     @Test func aWriteDoesNotOvertakeOneThatComesBackFromTheOldLeader() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)
@@ -72,7 +71,7 @@ import Testing
         #expect(follower.forwarded.dropFirst().allSatisfy { $0.to == follower.node.members[2].id })
     }
 
-    /// One node refuses the first write, then leads and takes the second one.
+    /// A node refuses the first write, becomes leader, and accepts the second.
     @Test func aWriteThatWasOvertakenFails() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)
@@ -90,7 +89,7 @@ import Testing
         #expect(follower.forwarded.count == 2)
     }
 
-    /// What waited for a leader goes before what came when there was one.
+    /// A write that waited for a leader is forwarded before writes that arrive once the leader is known.
     @Test func aWriteDoesNotOvertakeOneThatWaitsForALeader() throws {
         let follower = try Follower()
         _ = follower.write(1)
@@ -105,7 +104,7 @@ import Testing
         #expect(follower.forwarded.map(\.command) == [1, 2])
     }
 
-    /// Answers that never come hold nobody back for longer than the old leader's grace.
+    /// A missing answer blocks later writes only for the old leader's grace period.
     @Test func aSilentOldLeaderHoldsWritesBackOnlyForAMoment() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)
@@ -120,19 +119,19 @@ import Testing
         #expect(follower.forwarded.map(\.command) == [1, 2])
     }
 
-    /// A leader whose messages were held up has the write, and its answer comes when they get through.
+    /// The leader has the write, but its messages are delayed. Its late answer still counts.
     @Test func aLeaderThatWasSilentForAWhileMayStillAnswer() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)
         let write = follower.write(1)
-        // Longer than it takes to miss the leader and its node.
+        // Longer than the time-outs for both the leader and its node.
         follower.node.run(turns: 60)
         #expect(write.result == nil)
         follower.answer(follower.forwarded[0].request, from: 1, .success(7))
         #expect(write.result == .success(7))
     }
 
-    /// Once another one leads, it holds nobody back for a single turn.
+    /// Once there is a new leader, the silent old leader does not delay writes by even one turn.
     @Test func aLeaderThatWasSilentForAWhileHoldsNoWriteBack() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)
@@ -148,13 +147,13 @@ import Testing
         #expect(follower.forwarded.map(\.command) == [1, 2])
     }
 
-    /// The connection to the leader comes into being between two writes.
+    /// The connection to the leader is established between two writes.
     @Test func aWriteDoesNotOvertakeOneThatWaitsForAConnection() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)
         follower.node.reaches = { false }
         _ = follower.write(1)
-        // What waits goes on with the next tick or with the event of the connection; this write comes before both.
+        // Waiting writes resume on the next tick or connection event. This write arrives before both.
         follower.node.reaches = { true }
         _ = follower.node.propose([2], to: Self.group)
         follower.node.poll()
@@ -162,7 +161,7 @@ import Testing
         #expect(follower.forwarded.map(\.command) == [1, 2])
     }
 
-    /// The same between two writes of one turn.
+    /// The connection is established between two writes of the same turn.
     @Test func aWriteDoesNotOvertakeItsNeighbourThatCouldNotBeSent() throws {
         let follower = try Follower()
         follower.lead(1, term: 1)

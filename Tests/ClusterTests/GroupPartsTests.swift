@@ -1,4 +1,4 @@
-// The parts of a group by themselves: what each promises without a core, a disk or a cluster around it.
+// Tests the parts of a group in isolation, without a Raft core or a cluster.
 import FileIO
 import Raft
 import SegmentedLog
@@ -72,7 +72,7 @@ import Testing
         expectTrue(answers.map(\.result) == [.success(7), .success(1)])
     }
 
-    /// Another leader's entry at the same index, and a log that was replayed in a jump.
+    /// Two cases: another leader overwrote the entry, and the applied index jumped past it.
     @Test func whatBecameOfAnEntryIsToldTruthfully() {
         let (overwritten, passedOver) = (Answer<UInt64>(), Answer<UInt64>())
         _ = entry(5, term: 2, [overwritten]).answer(applied(5, term: 3))
@@ -107,7 +107,7 @@ import Testing
         expectTrue(reads.drainServable(applied: 9).count == 1 && reads.isEmpty)
     }
 
-    /// It must never adopt an older confirmation.
+    /// A retried read must never use the confirmation of its earlier attempt.
     @Test func aReadThatLostItsLeaderAsksUnderANewContext() {
         var reads = ReadQueue(contextSeed: 0)
         reads.append(request(Answer()))
@@ -169,7 +169,7 @@ import Testing
         log.append(frames(3...3))
         let second = log.drainRequests()
         expectTrue((first + second).map(\.sequence) == [1, 2])
-        // The first leaves with the request that it waits for, the second came when that was under way.
+        // The first message travels with its storage request. The second arrived after that request was submitted.
         expectTrue((first + second).map(\.answers.count) == [1, 0])
         expectTrue(log.complete(through: 1).map(\.messages.count) == [1])
         expectTrue(log.complete(through: 2).map { $0.last?.index } == [3] && log.isIdle)

@@ -1,4 +1,4 @@
-// What a host watches, by itself: peers, the ways to them, its own stalls, groups that are out of service.
+// Tests the host's monitors in isolation: peer liveness, round-trip times, stalls, and groups that are out of service.
 import Raft
 import Synchronization
 import Testing
@@ -43,8 +43,8 @@ import Testing
         expectTrue(settled(&far, every: 200_000_000) > settings.raft.lossTicks)
     }
 
-    /// A way that is used again after a cut first delivers what waited for TCP to try again: the next leader must not
-    /// be missed late for that.
+    /// After a network partition heals, TCP first retransmits old messages. Their delay must not raise the election
+    /// time-out, or the next leader failure would be detected late.
     @Test func whatWasStuckBehindACutIsNoSlowWay() {
         let settings = ClusterHost.Settings()
         var trips = RoundTrips(settings.raft)
@@ -56,7 +56,7 @@ import Testing
             trips.note(answerTo: healed + question * 200_000_000, from: NodeID(2), now: delivered)
         }
         expectTrue(!trips.updatePace(alive: [NodeID(2)], settings: settings))
-        // What is slow from then on counts.
+        // Later slow answers count.
         for question in 0..<5 as Range<UInt64> {
             let asked = delivered + question * 200_000_000
             trips.note(answerTo: asked, from: NodeID(2), now: asked + 800_000_000)
@@ -64,8 +64,8 @@ import Testing
         expectTrue(trips.updatePace(alive: [NodeID(2)], settings: settings))
     }
 
-    /// A leader that is lost soon after a disturbance of the network is missed soon: the times that have grown fall
-    /// within two seconds of quick answers.
+    /// Raised time-outs return to normal within two seconds of fast answers, so a leader failure soon after a network
+    /// disturbance is detected quickly.
     @Test func electionTimesFallSoonAfterADisturbance() {
         let settings = ClusterHost.Settings()
         var trips = RoundTrips(settings.raft)
@@ -82,7 +82,7 @@ import Testing
         expectTrue(now - healed < 2_000_000_000, "\((now - healed) / 1_000_000) ms")
     }
 
-    /// The time in an answer comes from outside.
+    /// The timestamp in an answer is untrusted input.
     @Test func impossibleAndVoidAnswersSayNothing() {
         let settings = ClusterHost.Settings()
         var trips = RoundTrips(settings.raft)
@@ -105,7 +105,7 @@ import Testing
         expectTrue(!stalls.watchStorage(busySince: nil, now: 160, limit: 100) && !stalls.isStorageStalled)
     }
 
-    /// A process that was stopped for a minute has no disk that was stuck for a minute.
+    /// A pause of the process must not count as a stall of the disk.
     @Test func pausesDoNotCount() {
         var stalls = StallWatch()
         stalls.notePause(until: 1000)

@@ -1,5 +1,5 @@
-// Files that gather for a snapshot: what an earlier try left counts only where it is of the same checkpoint, whatever
-// names, lengths and checksums say, and chunks of any length give the bytes that were sent.
+// Tests receiving the files of a snapshot. Files from an earlier attempt are reused only for the same checkpoint; equal
+// names, lengths and checksums are not enough. Chunks of any length reassemble to the bytes that were sent.
 import Base
 import CEngine
 import FileIO
@@ -10,7 +10,7 @@ import Testing
 @testable import Cluster
 
 @Suite struct IncomingFilesTests {
-    /// As many of our files are: it ends with its own CRC-32C.
+    /// Appends the CRC-32C of `body`, as many of our file formats do.
     private static func checked(_ body: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
         writer.bytes = body
@@ -68,13 +68,13 @@ import Testing
             _ = try files.write(Self.chunk(bytes, start..<min(start + length, bytes.count)))
         }
         try files.verify()
-        // Whoever takes the folder to its place makes its name durable.
+        // The caller that installs the folder is responsible for syncing its parents.
         for parent in ["data", "."] { try disk.syncDirectory(parent) }
         disk.crash()
         #expect(try disk.readFile("data/x/CURRENT") == bytes)
     }
 
-    /// Two threads write; the later chunk may be there first.
+    /// Two threads write, so a later chunk may be written first.
     @Test(arguments: [4096, 5000, 1024])
     func chunksInAnyOrderMakeTheFile(length: Int) throws {
         let disk = SimulatedFileSystem(seed: 2)
@@ -82,18 +82,18 @@ import Testing
         let files = Self.files(Self.manifest(1, bytes), disk)
         #expect(try files.prepare() == [0])
         let starts = Array(stride(from: 0, to: bytes.count, by: length))
-        // 8, 10 or 40 chunks: 7 steps on each time, every chunk has its turn.
+        // A stride of 7 visits each of the 8, 10 or 40 chunks once.
         for start in starts.indices.map({ starts[($0 * 7 + 3) % starts.count] }) {
             _ = try files.write(Self.chunk(bytes, start..<min(start + length, bytes.count)))
         }
         try files.verify()
-        // Whoever takes the folder to its place makes its name durable.
+        // The caller that installs the folder is responsible for syncing its parents.
         for parent in ["data", "."] { try disk.syncDirectory(parent) }
         disk.crash()
         #expect(try disk.readFile("data/x/CURRENT") == bytes)
     }
 
-    /// A chunk of a transfer that was given up must not reach the files of the next.
+    /// A chunk of an abandoned transfer must not reach the files of the next transfer.
     @Test func aClosedTransferWritesNothing() throws {
         let disk = SimulatedFileSystem(seed: 4)
         let (old, new) = ([UInt8](repeating: 1, count: 20_000), [UInt8](repeating: 2, count: 20_000))
@@ -109,7 +109,7 @@ import Testing
         #expect(try disk.readFile("data/x/CURRENT") == new)
     }
 
-    /// A file under way has all its blocks, so its size says nothing; zeros at its end were never written.
+    /// A partial file is preallocated, so its size does not show the progress. Trailing zeros count as unwritten.
     @Test func aReservedFileGoesOnWhereItsBytesEnd() throws {
         let disk = SimulatedFileSystem(seed: 5)
         let bytes = [UInt8](repeating: 7, count: 40_000)
@@ -126,7 +126,7 @@ import Testing
         #expect(try disk.readFile("data/x/CURRENT") == bytes)
     }
 
-    /// The promised length and other bytes are no file under way: nothing of it counts.
+    /// A file with the final length and the wrong checksum is not a partial file. It is discarded.
     @Test func aWholeFileThatIsNotAsPromisedIsSentAgain() throws {
         let disk = SimulatedFileSystem(seed: 6)
         var bytes = [UInt8](repeating: 7, count: 40_000)
@@ -139,7 +139,7 @@ import Testing
         #expect(try Self.files(manifest, disk).prepare() == [0])
     }
 
-    /// Without room nothing of it stays in the way.
+    /// A failed preallocation leaves no file behind.
     @Test func aFileThatDoesNotFitIsRefusedAtOnce() throws {
         let disk = SimulatedFileSystem(seed: 7)
         let bytes = [UInt8](repeating: 7, count: 40_000)
@@ -150,7 +150,7 @@ import Testing
         #expect(try !disk.exists("data/x/CURRENT"))
     }
 
-    /// Chunks under way may leave any number of bytes; the next try begins before them, at a block.
+    /// Chunks in flight may be partly written. The next attempt resumes before them, at a block boundary.
     @Test func aTornFileGoesOnAtABlock() throws {
         let disk = SimulatedFileSystem(seed: 3)
         let bytes = [UInt8](repeating: 7, count: 20_000)

@@ -1,4 +1,4 @@
-// The in-memory end of a log against a plain array of the same entries, through appends, truncations and evictions.
+// Compares the in-memory tail of a log with a plain array through appends, truncations and evictions.
 import Base
 import Raft
 import SegmentedLog

@@ -1,4 +1,4 @@
-// What a node believes of a leader whose connections ended, whatever else came in the same moment.
+// Once a node has lost its leader, it no longer trusts that leader's earlier announcement.
 import Raft
 import Testing
 

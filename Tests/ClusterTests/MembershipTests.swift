@@ -1,4 +1,4 @@
-// The members of a cluster as a value, the step from those that a group has to those it should have, and their bytes.
+// Tests cluster membership, the steps that reconcile a group with its desired membership, and the encodings.
 import Raft
 import Testing
 
@@ -106,7 +106,7 @@ import Testing
         #expect(move("b", "1", "", at: 9) != nil)
         #expect(move("b", "1", String(repeating: "x", count: 513), at: 10) != nil)
         #expect(membership.member(named: "b")?.member.address == "elsewhere:2" && membership.version == 5)
-        // Two that swap have one address for a moment.
+        // Two members that swap addresses briefly share one.
         #expect(move("a", "1", "elsewhere:2", at: 11) == nil && move("b", "1", "a:1", at: 12) == nil)
         #expect(membership.version == 12)
     }
@@ -132,7 +132,7 @@ import Testing
         ) { _ in caughtUp }
     }
 
-    /// A partition moves from one living node to another: at no time does it have fewer voters than before.
+    /// While a replica moves between live nodes, the partition never has fewer voters than before.
     @Test func aReplicaStaysUntilItsReplacementVotes() throws {
         let nodes = (1...4).map { NodeID(UInt64($0)) }
         let target = GroupTarget(version: 9, voters: [nodes[0], nodes[1], nodes[3]], leaving: [nodes[2]])
@@ -153,7 +153,7 @@ import Testing
         #expect(step(caughtUp: false, gone: true) == .change(drop), "nobody waits for a node that left the cluster")
         let change = ConfigurationChange([.init(.addVoter, nodes[3]), .init(.remove, nodes[2])])
         #expect(step(caughtUp: true) == .change(change))
-        // The leader is the one that moves away: the newcomer votes first, then it hands over.
+        // The leader's own replica moves: the new replica becomes a voter, then the leader steps aside.
         let vote = ConfigurationChange([.init(.addVoter, nodes[3])])
         #expect(step(caughtUp: true, leader: nodes[2]) == .change(vote))
         current = try current.applying(vote)

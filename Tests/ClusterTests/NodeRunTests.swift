@@ -1,4 +1,4 @@
-// Which starts of a member's data folder are let in: its own, however often, and no copy's.
+// A member is accepted after any number of restarts. A node started from a copy of its data folder is refused.
 import Cluster
 import Testing
 
@@ -15,7 +15,7 @@ private struct Folder {
 @Suite struct NodeRunTests {
     private let member = Member(name: "node2", incarnation: "i", address: "a:1")
 
-    /// - Returns: whether the start is let in.
+    /// - Returns: whether the run is accepted.
     private func hear(_ run: NodeRun, _ runs: inout KnownRuns) -> Bool {
         guard runs.refusal(of: run, from: member) == nil else { return false }
         _ = runs.take(run, of: member.id)
@@ -27,7 +27,7 @@ private struct Folder {
         var folder = Folder()
         for nonce in UInt64(10)...200 {
             let run = folder.start(nonce: nonce)
-            // It shakes hands many times; some starts nobody hears of, once more than it remembers.
+            // A run has several handshakes. The peer misses some runs, once more in a row than the folder remembers.
             let isHeard = nonce < 100 ? nonce % 3 != 0 : nonce > 180
             if isHeard {
                 for _ in 0..<3 {
@@ -38,7 +38,7 @@ private struct Folder {
         }
     }
 
-    /// Started often enough it counts more starts than the folder itself, but other ones.
+    /// The copy's run number may pass the original's, but its nonces differ.
     @Test func aCopyIsRefusedHoweverOftenItIsStarted() {
         var runs = KnownRuns()
         var folder = Folder()
@@ -54,7 +54,7 @@ private struct Folder {
         #expect(isLetIn)
     }
 
-    /// It ran beside the member: what is started from it later is refused too, also while the member is away.
+    /// Once a copy has run alongside the member, its later runs are refused too, even while the member is down.
     @Test func whatWasACopyOnceStaysOne() {
         var runs = KnownRuns()
         var folder = Folder()

@@ -1,4 +1,4 @@
-// A group that can't go on is out of service with a reason; the node and its other groups go on.
+// A failed group goes out of service and reports the reason. The node and its other groups keep running.
 import Base
 import FileIO
 import Raft
@@ -123,7 +123,7 @@ import Testing
         #expect(answer.result == .success(2))
     }
 
-    /// Two writers of one log would tear it.
+    /// Two writers would corrupt the log.
     @Test func aGroupIsNotOpenedAgainWhileItsOldLogMayBeWritten() throws {
         let node = try LoneHost()
         let broken = ScriptedMachine()
@@ -146,7 +146,7 @@ import Testing
         #expect(opened.withLock { $0 } == 1)
     }
 
-    /// Who waits for the leader's disk only is told too, and the bytes of the command count no longer.
+    /// A proposer that waits only for the leader's disk also gets an error. Its bytes are released from `clientBytes`.
     @Test(arguments: [Proposal.Wait.applied, .appended])
     func whoWaitsForAGroupThatGoesOutIsAnswered(wait: Proposal.Wait) throws {
         let node = try LoneHost()
@@ -155,7 +155,7 @@ import Testing
         node.holdsStorage = true
         let submitted = node.propose([1], to: Self.first, wait: wait)
         node.run(turns: 2)
-        // Proposed in the turn in which the group ends: no log writer ever hears of it.
+        // This proposal arrives in the turn in which the group stops, so it never reaches a log writer.
         let late = node.propose([2], to: Self.first, wait: wait)
         node.inbox.post(.run { $0.setUnavailable(Self.first, because: "tried", retry: {}) }, lane: .bulk)
         node.run(turns: 2)
@@ -166,7 +166,7 @@ import Testing
         #expect(submitted.error != nil && late.error != nil, "answered once")
     }
 
-    /// A thread that spins takes its core from the work that is waited for.
+    /// A spinning host would take CPU time from the store that it waits for.
     @Test func theHostSleepsWhileTheStoreIsBehind() throws {
         let node = try LoneHost()
         let machine = ScriptedMachine()

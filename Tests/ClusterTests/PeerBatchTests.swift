@@ -1,5 +1,5 @@
-// Batches that hold frames by reference say the same on the wire as those that copy them; a turn takes in a bounded
-// part of what waits.
+// A batch that references its frames has the same wire bytes as one that copies them. One turn of the host drains a
+// bounded part of the inbox.
 import Base
 import Raft
 import SegmentedLog

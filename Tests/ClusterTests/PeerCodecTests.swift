@@ -1,4 +1,4 @@
-// What one host encodes another decodes, and nothing that was damaged on the way is half accepted.
+// Peer messages survive encoding and decoding. A damaged batch is rejected as a whole.
 import Base
 import Raft
 import SegmentedLog
@@ -95,21 +95,21 @@ import Testing
         }
     }
 
-    // MARK: what no honest peer sends
+    // MARK: hostile input
 
-    /// Encodes a message with frames whatever its fields say.
+    /// Encodes and decodes a message with frames, even if its fields contradict them.
     private func decoded(_ message: Message, _ frames: FrameBatch) -> [PeerMessage]? {
         var writer = ByteWriter()
         PeerCodec.encode(message, group: .keyValue, frames: frames, into: &writer)
         return PeerCodec.decode(writer.bytes)
     }
 
-    /// One valid frame behind index 2^64-1 trapped in `index + 1`.
+    /// Regression: a valid frame after index 2^64-1 trapped in `index + 1`.
     @Test func anAppendBehindTheLargestIndexIsRefused() {
         var message = append()
         message.index = .max
         #expect(decoded(message, frames(7...7)) == nil)
-        // The frame that would follow it, were there no overflow.
+        // A frame with a low index, as if the index had wrapped around.
         #expect(decoded(message, frames(1...1)) == nil)
     }
 
@@ -154,7 +154,7 @@ import Testing
         }
     }
 
-    /// Five bytes each on the wire, thirty times as many in memory.
+    /// A heartbeat takes five bytes on the wire, but thirty times as much in memory.
     @Test func aBatchHoldsABoundedNumberOfMessages() {
         var writer = ByteWriter()
         for _ in 0..<PeerCodecLimits.messagesMax { PeerCodec.encodeHeartbeat(into: &writer) }
@@ -163,7 +163,7 @@ import Testing
         #expect(PeerCodec.decode(writer.bytes) == nil)
     }
 
-    /// The newer version's answer is no reason to drop everything else in its batch.
+    /// An unknown result code must not cause the rest of the batch to be dropped.
     @Test func anAnswerOfANewerVersionIsUnknown() throws {
         for code: UInt8 in [5, 15, 200, 255] {
             var writer = ByteWriter()

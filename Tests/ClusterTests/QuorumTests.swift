@@ -1,4 +1,4 @@
-// When a node says that the majority of its cluster is gone or back: once each time, and not while it has just started.
+// A node reports each loss and each return of the quorum once. It reports no loss right after it starts.
 import Raft
 import Testing
 

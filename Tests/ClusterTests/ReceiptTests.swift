@@ -1,5 +1,5 @@
-// Who learns that a log write is done: other members from the log's writer, and a host that sleeps only if anything
-// waits for it. Nor is it roused by a peer that says no more than that it is alive.
+// When a log write completes, the log writer answers other members itself. It wakes the host only if something waits
+// for the write. A plain heartbeat from a peer does not wake the host either.
 import Base
 import Raft
 import SegmentedLog
@@ -68,7 +68,7 @@ import Testing
         var heartbeat = ByteWriter()
         PeerCodec.encodeHeartbeat(into: &heartbeat)
         #expect(!HostEvent.received(from: peer, messages: heartbeat.bytes).rousesHost)
-        // Its time is measured.
+        // An echo wakes the host, because it measures the round-trip time.
         var echo = heartbeat
         PeerCodec.encode(Echo(time: 1, isAnswer: false, lacksRoom: false), from: peer, to: own, into: &echo)
         #expect(HostEvent.received(from: peer, messages: echo.bytes).rousesHost)

@@ -1,5 +1,5 @@
-// Chunks of files as a transport receives them to where they stay: nothing but a chunk is taken for one, and what is
-// gathered from them is what came in batches.
+// Tests snapshot chunks that the transport receives directly into pooled buffers. No other message is mistaken for a
+// chunk, and the files are the same as with chunks that arrive in ordinary batches.
 import Base
 import CEngine
 import FileIO
@@ -69,7 +69,7 @@ import Testing
         #expect(!isWhole)
     }
 
-    /// Chunks and batches of one file, mixed.
+    /// One file arrives partly in pooled buffers and partly in ordinary batches.
     @Test(arguments: [4096, 65_536, 100_000])
     func filesAreAssembledFromBoth(size: Int) throws {
         let disk = SimulatedFileSystem(seed: 1)

@@ -1,5 +1,4 @@
-// A write on its way to a leader that stops answering without losing its connection: it must end when another node
-// leads.
+// A leader stops answering but stays connected. A write forwarded to it must end when another node becomes leader.
 import Base
 import FileIO
 import Raft
@@ -17,7 +16,7 @@ import Testing
         func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> { .success(0) }
     }
 
-    /// Storage that is done at once, and nobody at the other end of the network.
+    /// Completes storage requests at once and drops all outgoing messages.
     private final class Environment: HostEnvironment {
         var inbox: HostInbox?
         func submit(_ request: StorageRequest) { inbox?.post(.stored(request.perform()), lane: .control) }

@@ -1,5 +1,5 @@
-// The encoding of snapshot transfers: every message survives the way, nothing malformed does, and no name of a file
-// leads out of its folder.
+// Tests the encoding of snapshot transfers: every message round-trips, malformed messages are refused, and no file name
+// escapes its folder.
 import Base
 import Raft
 import SimulatedIO
@@ -115,7 +115,7 @@ import Testing
         #expect(Self.decode(Self.encode(.chunk(chunk))) == nil)
     }
 
-    /// Its own entries behind such a snapshot would be at positions that a log refuses to read back.
+    /// Entries appended after such a snapshot would have positions that the log refuses to read back.
     @Test(arguments: [PeerCodecLimits.positionMax, PeerCodecLimits.positionMax - 1])
     func aSnapshotLeavesRoomForEntriesBehindIt(value: UInt64) {
         var manifest = Self.manifest

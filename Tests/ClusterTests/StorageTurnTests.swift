@@ -1,5 +1,5 @@
-// A log writer's turn: works of one group keep their order, those that can share a write do, and a batch never holds
-// two of one group.
+// Tests one turn of a log writer. Storage requests of one group keep their order and share a write where possible. A
+// batch holds at most one write per group.
 import FileIO
 import Raft
 import SegmentedLog
@@ -40,7 +40,7 @@ import Testing
         let turn = StorageTurn([
             work(0, 1, logs[0], entries: 1...2), work(1, 1, logs[1], entries: 1...1),
             work(0, 2, logs[0], entries: 3...3),
-            // Cutting what was just written can't share its write.
+            // A truncation can't share a write with the entries that it removes.
             work(0, 3, logs[0], entries: 2...2, cut: 2, term: 2), work(2, 1, logs[2], entries: 1...4),
             work(1, 2, logs[1], entries: 2...2),
         ])

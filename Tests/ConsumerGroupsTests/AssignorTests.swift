@@ -1,4 +1,4 @@
-// The two assignors: even, sticky and quick.
+// Tests the range and uniform assignors for balance, stickiness and speed.
 import Base
 import Testing
 

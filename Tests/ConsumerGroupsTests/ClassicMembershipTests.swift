@@ -67,7 +67,7 @@ import Testing
         try bench.apply(.tick(GroupTick(time: deadline)))
         #expect(try joined(bench, "m2").leader == "m2")
         #expect(bench.coordinator.group("g")?.members.map(\.id) == ["m2", "m3"])
-        // The leader never brings assignments.
+        // The leader never sends assignments.
         try bench.apply(sync("m3", 3))
         try bench.apply(.tick(GroupTick(time: deadline + 60_000)))
         #expect(bench.coordinator.group("g")?.members.map(\.id) == ["m3"])
@@ -84,7 +84,7 @@ import Testing
         var bench = GroupBench()
         try bench.apply(bench.classicJoin("old", instance: "i"))
         try bench.apply(sync("old", 1, ["old": "x"]))
-        // The same protocols, whose metadata does not name the member.
+        // Reuse the old join, so that the protocols and their metadata stay the same.
         guard case .classicJoin(var join) = bench.classicJoin("old", instance: "i") else { return }
         join.memberID = "new"
         join.isNew = true
@@ -117,7 +117,7 @@ import Testing
         try bench.apply(bench.classicJoin("m2"))
         try bench.restart()
         #expect(bench.coordinator.nextDeadline == start + 5_000)
-        // Joining again is no news.
+        // A repeated join does not extend the wait.
         bench.time += 1_000
         try bench.apply(bench.classicJoin("m1"))
         #expect(try bench.coordinator.joinAnswer(group: "g", member: "m1") == .waiting)
@@ -126,7 +126,7 @@ import Testing
         #expect(try joined(bench, "m1").generation == 1)
     }
 
-    /// Somebody else has the partitions by now, which the client only learns from a refusal.
+    /// The partitions now belong to another member. The client learns this only from the refusal.
     @Test func anIDThatIsNotInTheGroupIsRefused() throws {
         var bench = try pair()
         let name = GroupMemberName(group: "g", member: "m2")
@@ -139,7 +139,7 @@ import Testing
         #expect(refusal { () throws(GroupError) in try bench.apply(.classicLeave(stranger)) }?.code == 25)
     }
 
-    /// KAFKA-12890: a member that joins and never asks for its part would keep others from reading it.
+    /// KAFKA-12890: a member that joins but never syncs would keep others from reading its partitions.
     @Test func whoeverNeverSyncsIsRemoved() throws {
         var bench = try pair()
         let deadline = try #require(bench.coordinator.nextDeadline)
@@ -155,14 +155,14 @@ import Testing
         #expect(bench.coordinator.nextDeadline == nil)
     }
 
-    /// What follows a join in a stable group: see GroupMetadata in Kafka.
+    /// A join in a stable group behaves as in Kafka's `GroupMetadata`.
     @Test func onlyNewsBeginARebalance() throws {
         var bench = try pair()
         try bench.apply(sync("m1", 2, ["m1": "x", "m2": "y"]))
         try bench.apply(sync("m2", 2))
         try bench.apply(bench.classicJoin("m2"))
         #expect(bench.coordinator.group("g")?.state == .stable)
-        // Another subscription is news, and a leader that joins again wants a new division.
+        // A changed subscription starts a rebalance, and so does a leader that joins again.
         let before = bench
         try bench.apply(bench.classicJoin("m2", protocols: ["range", "sticky"]))
         #expect(bench.coordinator.group("g")?.state == .preparingRebalance)
@@ -173,7 +173,7 @@ import Testing
             _ = try bench.coordinator.syncAnswer(group: "g", member: "m2", generation: 2)
         }
         #expect(error == .rebalanceInProgress(group: "g"))
-        // Offsets of the generation that ends are still taken.
+        // Commits from the ending generation are still accepted.
         try bench.apply(bench.commit("m2", epoch: 2, partitions(10, [0])))
     }
 

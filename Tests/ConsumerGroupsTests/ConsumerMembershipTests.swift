@@ -79,7 +79,7 @@ import Testing
         #expect(refusal { () throws(GroupError) in try bench.send(away) }?.code == 110)
         let back = try bench.join("new", instance: "i1")
         #expect(back.assignment == mine && back.memberEpoch == 1)
-        // A second live process takes over; the first is told so.
+        // A second live process takes over, and the first is fenced.
         #expect(try bench.join("newer", instance: "i1").assignment == mine)
         let fenced = bench.heartbeat("new", epoch: 1, instance: "i1")
         let error = refusal { () throws(GroupError) in try bench.send(fenced) }
@@ -97,7 +97,7 @@ import Testing
         try bench.join("m1", reads: ["a", "later"])
         try bench.apply(.topicsChanged(TopicsChange(topics: [TopicLayout(name: "a", id: 10, partitions: 8)])))
         #expect(try bench.send(bench.heartbeat("m1", epoch: 1)).assignment == partitions(10, 0..<8))
-        // A leader that knows less changes nothing, because topics never shrink.
+        // A leader's outdated partition count changes nothing, because topics never shrink.
         #expect(bench.coordinator.isKeepAlive(bench.heartbeat("m1", epoch: 2)))
         try bench.apply(
             .topicsChanged(TopicsChange(topics: [TopicLayout(name: "later", id: 12, partitions: 1)], deleted: [10])))

@@ -72,7 +72,7 @@ struct GroupBench {
         return .commitOffsets(OffsetCommit(group: "g", memberID: member, epoch: epoch, offsets: offsets, time: time))
     }
 
-    /// - Parameter isNew: nil: unless the group knows the member.
+    /// - Parameter isNew: if nil, the member is new unless the group knows it.
     func classicJoin(
         _ member: String, instance: String? = nil, protocols: [String] = ["range"], type: String = "consumer",
         isNew: Bool? = nil

@@ -35,7 +35,7 @@ import Testing
             #expect(GroupCommand((bytes + [0])[...]) == nil)
         }
         #expect(GroupCommand([0]) == nil && GroupCommand([11, 0, 0, 0, 0]) == nil)
-        // A count of four billion costs nothing.
+        // A count of four billion must not cause an allocation.
         #expect(GroupCommand([3] + Array(repeating: 0, count: 8) + [255, 255, 255, 255]) == nil)
     }
 
@@ -64,7 +64,7 @@ import Testing
         let time: [UInt8] = [9, 0, 0, 0, 0, 0, 0, 0]
         #expect(join.encoded == [8] + group + m + client + timeouts + type + offered + time + [1])
         try bench.apply(join)
-        // Version, classic, empty since; completing, generation 1, until 60,009, gathers no more.
+        // Version, classic, empty since; completing, generation 1, deadline 60,009, no initial delay.
         let head: [UInt8] = [1, 2] + time + [2, 1, 0, 0, 0, 1, 0x69, 0xea, 0, 0, 0, 0, 0, 0, 0]
         let leader: [UInt8] = type + [1, 0, 0, 0, 0x72, 1] + m
         // One member, which has joined and has no assignment.

@@ -1,5 +1,5 @@
-// Random lives of consumers: they join, stall, crash, come back and lose answers, while topics grow and the coordinator
-// restarts. No partition ever has two readers, and offsets stay as they were committed.
+// Consumers randomly join, stall, crash, return and lose answers, while topics grow and the coordinator restarts. No
+// partition ever has two readers, and offsets stay as they were committed.
 import Base
 import Testing
 
@@ -117,7 +117,7 @@ private struct GroupSimulation {
             try bench.apply(.topicsChanged(TopicsChange(topics: [bench.topics[place]], deleted: [old])))
         } else if bench.topics[place].partitions < 40 {
             bench.topics[place].partitions += UInt32(random.below(4))
-            // Sometimes only the next heartbeats carry the news.
+            // Sometimes the coordinator learns the new count only from later heartbeats.
             if random.chance(1, in: 2) { try bench.apply(.topicsChanged(TopicsChange(topics: [bench.topics[place]]))) }
         }
     }
@@ -142,7 +142,7 @@ private struct GroupSimulation {
             try #require(owned.isDisjoint(with: member.owned.elements), "seed \(seed): two owners")
             owned.formUnion(member.owned.elements)
         }
-        // What a consumer reads is its own, unless it was fenced and will hear of it.
+        // A consumer reads only partitions that it owns, unless it was fenced and does not know it yet.
         for consumer in consumers {
             guard let member = group.members[consumer.id] else { continue }
             try #require(consumer.owned.isSubset(of: member.owned.elements), "seed \(seed): \(consumer.id) reads more")
@@ -158,7 +158,7 @@ private struct GroupSimulation {
         }
     }
 
-    /// Without further events everybody gets what they shall have.
+    /// Checks that every member reaches its target assignment once the faults stop.
     mutating func settle() throws {
         for _ in 0..<6 {
             for place in consumers.indices.reversed() { try heartbeat(of: place, isLost: false, isSlow: false) }
@@ -203,7 +203,7 @@ private struct GroupSimulation {
         try #require(one.coordinator.groups == other.coordinator.groups, "seed \(seed)")
     }
 
-    /// Anything that clients of both types may send, sensible or not.
+    /// Returns a random command of either group protocol, valid or not.
     private func randomCommand(_ bench: GroupBench, _ random: inout SeededRandom) -> GroupCommand {
         let member = "m\(random.below(5))"
         let instance = random.chance(1, in: 4) ? "i\(random.below(2))" : nil

@@ -1,4 +1,4 @@
-// Committed offsets: who may store them, who may not, and when they go.
+// Tests who may commit offsets and when committed offsets are removed.
 import Testing
 
 @testable import ConsumerGroups

@@ -1,4 +1,4 @@
-// What the command line asks for, and the loop that does it.
+// The command-line options and the fuzzing loop.
 import Base
 import Glibc
 import TestSupport
@@ -45,7 +45,7 @@ struct FuzzOptions {
         var input = single ?? 0
         repeat {
             Watch.begin(target.name, seed, input)
-            // Each input has numbers of its own, so that it can be repeated alone.
+            // Each input has its own seed, so that it can be repeated alone.
             var mutator = Mutator(seed: seed &* 0x9e37_79b9_7f4a_7c15 ^ input &* 0xd1b5_4a32_d192_ed03)
             do {
                 try target.attempt(&mutator)
@@ -57,7 +57,7 @@ struct FuzzOptions {
         } while single == nil && MonotonicClock.now() < end
         Watch.end()
         print("\(target.name): \(input - (single ?? 0)) inputs, \(accepted) accepted, seed \(seed)")
-        // A target that fails ends the process at once, and what is only buffered with it.
+        // A failing target ends the process at once, which would lose buffered output.
         fflush(nil)
     }
 }

@@ -1,5 +1,5 @@
-// One parser under test, and what those of files need: golden files as inputs and a disk in memory to put them on.
-// Parsers of files are in Parsers, those of bytes from a socket in Network.
+// A parser under test, and helpers for file parsers: golden files as inputs, and an in-memory disk. Targets for files
+// are in Parsers; targets for bytes from a socket are in Network.
 import FileIO
 import SimulatedIO
 import TestSupport
@@ -18,7 +18,7 @@ struct FuzzTarget {
     }
 }
 
-/// A parser said no in a way that is no error of its own.
+/// Thrown for a parser that refuses an input without throwing its own error.
 struct Refused: Error {}
 
 /// The golden files.
@@ -35,7 +35,7 @@ struct Corpus {
     }
 }
 
-/// A disk that holds files in a folder `data`; for files of folders below it the names say so as `folder-name`.
+/// A disk with `files` in the folder `data`. A file named `folder-name` goes into that subfolder if `folders` lists it.
 func disk(_ files: Corpus.Folder, folders: [String] = []) throws -> SimulatedFileSystem {
     let system = SimulatedFileSystem(seed: 1)
     for folder in folders + [""] { try system.createDirectory("data/" + folder) }

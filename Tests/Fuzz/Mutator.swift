@@ -1,5 +1,5 @@
-// Damages bytes in the ways that find mistakes in parsers: flipped bits, extreme integers of every width, cuts, and
-// pieces of other inputs. All choices come from a seed.
+// Damages bytes in ways that expose parser bugs: flipped bits, extreme integers of every width, truncation, and parts
+// of other inputs. All choices come from a seed.
 import Base
 
 struct Mutator: RandomNumberGenerator {
@@ -22,7 +22,7 @@ struct Mutator: RandomNumberGenerator {
         for _ in 0...below(3) { damageOnce(&bytes, in: range) }
     }
 
-    /// As ``damage(_:in:)``, and changes the length half of the time.
+    /// Calls ``damage(_:in:)`` half of the time and, independently, changes the length half of the time.
     mutating func reshape(_ bytes: inout [UInt8], donor: [UInt8]) {
         if chance(1, in: 2) { damage(&bytes) }
         guard chance(1, in: 2) else { return }

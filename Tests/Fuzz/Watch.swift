@@ -1,4 +1,4 @@
-// Says which input was being read when the process ends by a trap, a bad address or a parser that does not come back.
+// Prints the current input when a parser traps, accesses a bad address or hangs.
 import Glibc
 
 enum Watch {
@@ -13,7 +13,7 @@ enum Watch {
         line = UnsafeMutablePointer<CChar>.allocate(capacity: 256)
         for number in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGALRM] {
             signal(number) { _ in
-                // Only what is allowed in a handler.
+                // Only async-signal-safe calls are allowed here.
                 write(1, Watch.line, Watch.length)
                 _exit(1)
             }

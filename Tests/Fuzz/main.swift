@@ -1,11 +1,9 @@
-// Feeds damaged golden files to the parsers, in this process, and never lets one crash or hang unseen. Damage is drawn
-// from a seed and put behind good checksums most of the time, so that it reaches what trusts them. Any error is a good
-// answer.
+// Feeds damaged golden files to the parsers in this process, and reports any crash or hang. The damage comes from a
+// seed and usually has valid checksums, so it reaches the code that trusts them. Any thrown error is acceptable.
 //
 //     ParserFuzz [--parser NAME] [--seconds N] [--seed N] [--input N] [--fixtures FOLDER]
 //
-// Without a parser all run, each for so many seconds. `--input` repeats a single input of a seed: what a failure
-// prints.
+// Without `--parser` all parsers run, each for `--seconds`. `--input` repeats the one input that a failure printed.
 import Glibc
 
 do {

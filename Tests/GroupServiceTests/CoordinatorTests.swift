@@ -1,5 +1,5 @@
-// A coordinator's state survives in its store, whatever was applied; and its leader never tells a member that it is
-// alive while a tick that removes it is under way.
+// A coordinator can reload its state from its store. Its leader never confirms a member's heartbeat while a tick that
+// removes the member is in flight.
 import Cluster
 import ConsumerGroups
 import FileIO
@@ -126,7 +126,7 @@ extension Coordinator {
             let read = { (bench: Bench) in try bench.coordinator.read { $0.committedOffsets(of: group) } }
             #expect(try read(bench) == read(alone))
         }
-        // A part that can't be read changes nothing; neither does an entry that is cut.
+        // An unreadable command in a joined entry changes nothing. Neither does a truncated entry.
         try bench.apply(try #require(bench.machine.join([[77], commands[0].encoded])))
         #expect(bench.machine.answers.map { (try? $0.get()) != nil } == [false, true])
         #expect(throws: RequestError.self) { try bench.apply(Array(joined.dropLast())).get() }
@@ -166,7 +166,7 @@ extension Coordinator {
         bench.clock.advance(milliseconds: 5_000)
         let tick = try #require(try bench.coordinator.lead(term: 1) { $1.dueTick(in: $0) } ?? nil)
         #expect(tick.silent == [name])
-        // Until the tick's fate is known nobody is told that the member lives.
+        // The member counts as ending until the outcome of the tick is known.
         #expect(try bench.coordinator.lead(term: 1) { $1.isEnding(name) } == true)
         _ = try bench.coordinator.lead(term: 1) { $1.tickEnded(.failure(.unknown("no quorum"))) }
         #expect(try bench.coordinator.lead(term: 1) { $1.isEnding(name) } == true)
@@ -197,7 +197,7 @@ extension Coordinator {
         #expect(try bench.coordinator.lead(term: 2) { $1.dueTick(in: $0) } ?? nil != nil)
     }
 
-    /// As Docs/Formats/consumer-groups.md says; a group must find its coordinator for ever.
+    /// The mapping of groups to coordinators must never change. See Docs/Formats/consumer-groups.md.
     @Test func groupsKeepTheirPlaces() {
         #expect(["", "billing", "a"].map { Coordinator.number(for: $0, among: 16) } == [1, 14, 0])
         let places = Set((0..<1_000).map { Coordinator.number(for: "group-\($0)", among: 16) })

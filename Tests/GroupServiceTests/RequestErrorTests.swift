@@ -1,4 +1,4 @@
-// A coordinator's refusals keep Kafka's numbers on their way to a front end.
+// A coordinator's errors keep their Kafka error codes on the way to a front end.
 import Cluster
 import ConsumerGroups
 import GroupService

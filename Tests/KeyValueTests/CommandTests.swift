@@ -1,5 +1,5 @@
-// Commands of the key-value group: deletions that count, at one moment and exactly once; and commands that nobody can
-// read, which are refused before they are proposed and do nothing when they are committed all the same.
+// Tests commands of the key-value group. A counting deletion runs atomically and exactly once. An unreadable command is
+// refused before it is proposed, and has no effect if it is committed anyway.
 import Raft
 import SegmentedLog
 import SimulatedIO
@@ -56,7 +56,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
             try bench.put("r")
             #expect(try bench.apply(delete("r")) == [.success(1)])
             #expect(try bench.apply(delete("r")) == [.success(0)])
-            // Joined into one entry, too.
+            // The same holds for two deletions in one entry.
             try bench.put("r")
             let joined = try #require(bench.machine.join([delete("r"), delete("r")]))
             #expect(try bench.apply(joined) == [.success(1), .success(0)])
@@ -70,7 +70,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
         for key in ["a", "b", "c"] { try bench.put(key) }
         #expect(try bench.apply(delete("a", "missing", "b", "a")) == [.success(2)])
         #expect(try [bench.has("a"), bench.has("b"), bench.has("c")] == [false, false, true])
-        // It sees the writes that stand before it in its entry.
+        // A deletion sees earlier writes of the same entry.
         var batch = WriteBatch()
         try batch.put(key: Array("d".utf8), value: [1])
         let joined = try #require(bench.machine.join([batch.bytes, delete("d", "c", "e"), delete("d")]))
@@ -111,7 +111,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
         var plain = WriteBatch()
         try plain.put(key: [1], value: [2])
         #expect(bench.machine.validate(plain.bytes) == nil)
-        // Well formed, and none of a client's business.
+        // Well-formed commands with keys that a client may not use.
         let long = [UInt8](repeating: 1, count: KeyValueLimits.keyBytesMax + 1)
         let own = KeyValueLimits.reservedPrefix + Array("sessions".utf8)
         for key in [[], long, own] {
@@ -124,7 +124,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
         #expect(bench.machine.validate(reserved.bytes) != nil)
     }
 
-    /// On every replica alike: the entry counts as applied, nothing of it is written, and what follows is applied.
+    /// Every replica counts the entry as applied, writes none of its commands, and applies later entries.
     @Test(arguments: engines)
     func whatCannotBeReadAndWasCommittedFailsAndChangesNothing(engine: StorageEngineKind) throws {
         let bench = try Bench(engine)
@@ -142,7 +142,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
             #expect(bench.store.applied.index == bench.index)
         }
         #expect(bench.diagnostics.total(of: .unreadableCommand) == expected)
-        // A key that is too long for the store, behind a write that is not.
+        // A valid write, followed by a key that is too long for the store.
         var good = WriteBatch()
         try good.put(key: [7], value: [7])
         let long = [UInt8](repeating: 1, count: KeyValueLimits.keyBytesMax + 1)

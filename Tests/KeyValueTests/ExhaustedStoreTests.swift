@@ -1,5 +1,5 @@
-// A store that a peer sent may say that all its numbers are used. Nothing more can be applied to it: that is the
-// group's trouble, not the node's.
+// A store received from a peer may have used up its sequence or file numbers. It can't apply more entries, which must
+// fail only the group and not the node.
 import FileIO
 import Raft
 import SegmentedLog

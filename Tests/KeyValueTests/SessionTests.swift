@@ -1,5 +1,5 @@
-// Sessions of the key-value machine, entry by entry: applied once, answered again, forgotten, expired, evicted, and
-// there again after a restart; on both engines, and out of users' sight.
+// Tests sessions of the key-value machine. A retried write is applied once and gets the same answer. Sessions expire,
+// are evicted, survive a restart, and are hidden from users.
 import Raft
 import SegmentedLog
 import SimulatedIO
@@ -9,7 +9,7 @@ import Testing
 @testable import Cluster
 @testable import KeyValue
 
-/// A machine that is fed by hand.
+/// A machine to which the test applies entries directly.
 private final class Fed {
     let fileSystem: SimulatedFileSystem
     let engine: StorageEngineKind
@@ -36,7 +36,7 @@ private final class Fed {
         machine = try KeyValueMachine(store: store, limits: limits, clock: { 0 })
     }
 
-    /// Flushes and opens everything again; the time of sessions goes on from the log.
+    /// Reopens the store, by default after a flush. Session time continues from the log.
     func restart(flush: Bool = true) throws {
         if flush { try store.flush() }
         store.close()
@@ -103,7 +103,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         let second = WriteSequence(client: client, sequence: 2, acknowledged: 1)
         #expect(try fed.one(add("n", 5, second)) == .success(5))
         #expect(try fed.one(add("n", 5, second)) == .success(5))
-        // Twice in one entry, too, beside a write of nobody's session.
+        // The same holds for a retry within one entry, next to writes without a session.
         let third = WriteSequence(client: client, sequence: 3)
         let answers = try fed.apply([add("n", -7, third), plain("x", "y"), add("n", -7, third), add("n", 1)])
         #expect(try answers[0].get() == UInt64(bitPattern: -2) && answers[2] == answers[0])
@@ -136,7 +136,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         #expect(fails(try fed.one(add("n", 1, WriteSequence(client: clients[1], sequence: 1))), .sessionExpired))
         #expect(try fed.one(add("n", 1, WriteSequence(client: fourth, sequence: 1))) == .success(7))
         #expect(try fed.one(add("n", 1, WriteSequence(client: clients[2], sequence: 1)), time: 900) == .success(8))
-        // Time is the log's: the others are over, the one used at 900 is not.
+        // Time comes from the log. Only the session used at 900 has not expired.
         #expect(
             fails(try fed.one(add("n", 1, WriteSequence(client: fourth, sequence: 2)), time: 1500), .sessionExpired))
         #expect(try fed.one(add("n", 1, WriteSequence(client: clients[2], sequence: 2)), time: 1500) == .success(9))
@@ -149,7 +149,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         #expect(try fed.value("n") == "9")
     }
 
-    /// Entries that reached the store without this machine (a snapshot that was installed) are noticed.
+    /// The machine notices entries that reached the store without it, as with an installed snapshot.
     @Test func aStoreThatJumpedAheadIsReadAgain() throws {
         let fed = try Fed(.lsm)
         let client = try fed.open()
@@ -173,11 +173,11 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         let session = WriteSequence(client: client, sequence: 1)
         #expect(fails(try fed.one(add("k", 1, session)), .notAnInteger))
         _ = try fed.one(plain("k", "9223372036854775807"))
-        // The retry gets the first answer, although it would end otherwise now.
+        // The retry gets the first answer, although the increment would succeed now.
         #expect(fails(try fed.one(add("k", -1, session)), .notAnInteger))
         #expect(fails(try fed.one(add("k", 1)), .notAnInteger))
         #expect(try fed.one(add("k", -1)) == .success(UInt64(Int64.max - 1)))
-        // Within an entry an increment sees what stands before it.
+        // An increment sees earlier writes of the same entry.
         var batch = WriteBatch()
         try batch.put(key: Array("k".utf8), value: Array("1".utf8))
         try batch.delete(key: Array("k".utf8))
@@ -186,8 +186,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         #expect(try answers[3].get() == answers[2].get() + 1)
     }
 
-    /// The same commands in the same entries leave the same state on every engine; the sessions are apart from the
-    /// keys.
+    /// The same entries leave the same state on every engine. Sessions are kept apart from users' keys.
     @Test func sessionsStayOutOfSight() throws {
         var hashes: [StoreHash] = []
         for engine in [StorageEngineKind.lsm, .hashlog] {
@@ -233,7 +232,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         }
     }
 
-    /// A list's count is what its sender claims; the sum of two trapped.
+    /// Regression: a list's count comes from its sender, and the sum of two counts overflowed.
     @Test func listsThatClaimTooManyCommandsAreNotJoined() {
         var list = CommandList.encode([KeyValueCommand(action: .openSession)])
         list.replaceSubrange(8..<12, with: [0xff, 0xff, 0xff, 0xff])

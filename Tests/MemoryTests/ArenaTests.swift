@@ -1,4 +1,4 @@
-// Allocators and arenas: what they hand out is disjoint, aligned, writable, and ends where it was said to end.
+// Allocations from page sources and arenas are disjoint, aligned, writable, and within the capacity.
 import Testing
 
 @testable import Memory

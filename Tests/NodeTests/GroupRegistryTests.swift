@@ -1,4 +1,4 @@
-// The list of the groups that a node has had: what it remembers, and that it is never taken for empty when it is lost.
+// The registry of a node's groups survives a power cut. A lost or damaged registry is never mistaken for an empty one.
 import FileIO
 import SimulatedIO
 import Testing

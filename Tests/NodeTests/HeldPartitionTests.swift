@@ -1,4 +1,4 @@
-// What a partition's files are called, and how a partition is known again by them alone.
+// Tests how a partition's files are named, and how the partition is identified from those names alone.
 import Cluster
 import Raft
 import Testing

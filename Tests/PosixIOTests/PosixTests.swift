@@ -1,5 +1,5 @@
-// What only the real backend has: the kernel's words, descriptors, and the owner of a lock. What it shares with every
-// other backend is in the conformance suite.
+// Tests behaviour specific to the POSIX backend: kernel error messages, descriptors, and the owner of a lock. The
+// conformance suite tests the behaviour that all backends share.
 import FileIO
 import Glibc
 import PosixIO

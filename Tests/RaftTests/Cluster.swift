@@ -1,11 +1,11 @@
-// A cluster for tests of single rules: cores with ids 1...n, their logs in memory, messages delivered in order when the
-// test says so. Storage finishes at `completeStorage`, and with it `afterDurable` leaves.
+// A cluster for testing single rules: cores with IDs 1...n and in-memory logs. Messages arrive in order when the test
+// delivers them. `completeStorage` finishes a node's writes and sends its `afterDurable` messages.
 
 @testable import Raft
 
-/// What one node's host holds.
+/// The log and hard state of one node.
 struct TestDisk: LogReader {
-    /// Headers as the host sees them, contiguous; what the storage has been asked to keep.
+    /// The contiguous headers of all entries handed to storage.
     var log: [EntryHeader] = []
     var hardState = HardState()
     /// Indexes up to here are "on disk only".
@@ -50,7 +50,7 @@ struct Cluster {
         set { cores[node - 1] = newValue }
     }
 
-    /// One input; messages that may leave at once are put on the network.
+    /// Steps a node with one input and sends the messages that need not wait for storage.
     mutating func step(_ node: Int, _ input: Input) {
         cores[node - 1].step(input, log: disks[node - 1], into: &readies[node - 1])
         flush(node)
@@ -69,7 +69,7 @@ struct Cluster {
         readies[node - 1].messages.removeAll()
     }
 
-    /// Drains the node's `Ready` and finishes its storage work at once.
+    /// Drains the node's `Ready` and completes its writes at once.
     mutating func completeStorage(_ node: Int) {
         let ready = readies[node - 1]
         readies[node - 1].removeAll()
@@ -87,7 +87,7 @@ struct Cluster {
         if let last = ready.entries.last { step(node, .appendDurable(index: last.index, term: last.term)) }
     }
 
-    /// Delivers what is on the network now, in order. Returns the messages, cut ones too.
+    /// Delivers the queued messages in order. Returns them all, including those dropped on cut links.
     @discardableResult
     mutating func deliver() -> [Message] {
         let messages = network

@@ -1,4 +1,4 @@
-// How followers learn that an entry is committed: at once, or with what is sent to them anyway.
+// Followers learn of a commit either at once, or with the next entries or tick.
 import Testing
 
 @testable import Raft
@@ -10,7 +10,7 @@ import Testing
         solo.drain()
         let index = try solo.propose()
         solo.complete()
-        // The one that owes nothing at once, without a need to answer; the other with its acknowledgement.
+        // Each follower is told as soon as it has acknowledged the entry. The announcement needs no answer.
         for member in [2, 3] as [UInt64] {
             solo.acknowledge(from: member, index)
             let sent = solo.drain().messages.of(.append)

@@ -1,4 +1,4 @@
-// Changes of the members: what a change does to a configuration, and how a group lives through one, by single rules.
+// Tests membership changes rule by rule: their effect on a configuration and on a running group.
 
 import Testing
 
@@ -48,7 +48,7 @@ private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) 
         #expect(throws: ConfigurationRefused.joint) { try joint.applying(Change([.init(.addVoter, NodeID(3))])) }
     }
 
-    /// Any two configurations that follow each other have no disjoint majorities.
+    /// The majorities of two consecutive configurations always overlap.
     @Test func majoritiesOfNeighboursMeet() throws {
         var random = SplitMix64(seed: 5)
         for _ in 0..<300 {
@@ -80,7 +80,7 @@ private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) 
 }
 
 @Suite struct MembershipTests {
-    /// Applies everything committed at every node; `changes` are the contents by index.
+    /// Applies all committed entries on every node. `changes` maps a log index to its configuration change.
     private func apply(_ cluster: inout Cluster, _ changes: [LogIndex: ConfigurationChange]) {
         for _ in 0..<6 {
             for node in 1...cluster.cores.count {
@@ -161,7 +161,7 @@ private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) 
         #expect(cluster[1].configuration == Configuration(voters: nodes(1, 4)))
     }
 
-    /// The core writes the change that leaves a joint configuration itself, without bytes; a follower has to take it.
+    /// The core itself writes the entry that leaves a joint configuration, with no payload. A follower must accept it.
     @Test func aFollowerTakesAChangeWithoutBytes() {
         var solo = Solo()
         let change = Change([.init(.addVoter, NodeID(4))], transition: .explicit)
@@ -267,7 +267,7 @@ private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) 
         message.entries = [EntryHeader(index: 1, term: 1, kind: .configuration, byteCount: 8)]
         message.commit = 1
         core.step(.receive(message), log: TestDisk(), into: &ready)
-        // Alone in a configuration of its own it would be a second leader.
+        // As the only voter of its own configuration, the node would become a second leader.
         core.step(.configurationApplied(Change([.init(.addVoter, NodeID(1))])), log: TestDisk(), into: &ready)
         #expect(core.voters.isEmpty && !core.isVoter)
         core.step(.campaign, log: TestDisk(), into: &ready)
@@ -293,7 +293,7 @@ private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) 
         let change = Change([.init(.addVoter, NodeID(4)), .init(.remove, NodeID(3))])
         let index = try propose(&cluster, 1, change)
         cluster.settle()
-        // The first leader applies and is cut off before its leaving entry goes out.
+        // The followers apply the change. The first leader is cut off before it leaves the joint configuration.
         for node in 2...4 where cluster[node].commitIndex >= index {
             cluster.step(node, .configurationApplied(change))
         }

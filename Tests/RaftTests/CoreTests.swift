@@ -1,5 +1,4 @@
-// The core step by step: elections, replication, commit, reads and transfer in a small cluster whose messages and disks
-// the test moves by hand.
+// Tests election, replication and commit in a small cluster whose messages and disks the test drives.
 
 import Testing
 

@@ -61,7 +61,7 @@ import Testing
         #expect(solo.core.role == .leader)
     }
 
-    /// With a thousand groups on a disk a vote takes longer than the election times, and each try made it longer.
+    /// With 1,000 groups on one disk, storing a vote can outlast the election time-out. Retries would add to the delay.
     @Test func aVoteOnItsWayToTheDiskIsWaitedFor() {
         var solo = Solo()
         solo.step(.campaign)
@@ -169,7 +169,7 @@ import Testing
     @Test func leaderWithoutAQuorumStepsDown() {
         var solo = Solo()
         solo.leadAndCommit()
-        // One hears it, the other not: with itself that is a majority.
+        // One follower answers. Together with the leader, that is a majority.
         for _ in 0..<10 {
             solo.tick(5)
             solo.receive(.heartbeatResponse, from: 2, term: solo.core.term)
@@ -241,7 +241,7 @@ import Testing
         cluster.elect(1)
         cluster.step(1, .storageStalled)
         #expect(cluster[1].role == .follower)
-        // Its own disk does nothing more; the others elect without it.
+        // The old leader's disk stays stalled. The others hold the election without it.
         for _ in 0..<3 {
             cluster.deliver()
             for node in [2, 3] { cluster.completeStorage(node) }

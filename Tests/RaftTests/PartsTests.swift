@@ -1,4 +1,4 @@
-// The small parts on their own, against plain models: term runs, majorities, the window of appends in flight, random.
+// Tests small parts against simple models: term runs, majorities, the window of appends in flight, and random numbers.
 
 import Testing
 

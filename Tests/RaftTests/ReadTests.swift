@@ -146,13 +146,13 @@ import Testing
         #expect(solo.ready.reads.isEmpty)
     }
 
-    /// In sleep nobody counts a lease's age.
+    /// A sleeping group does not track the age of its lease.
     @Test func aLeaseEndsWhenTheGroupFallsAsleep() {
         var settings = RaftCore.Settings()
         settings.leaseReads = true
         settings.quiesceTicks = 12
         var solo = Solo(settings: settings)
-        // Until then it may have promised its help to somebody before it started.
+        // Wait out any lease that the node may have granted before it started.
         solo.tick(settings.lossTicks)
         solo.drain()
         solo.leadAndCommit()

@@ -1,5 +1,5 @@
-// Members whose log lost entries, and the commit index in hard states, rule by rule. The conversations are in
-// Scenarios/24-* and Scenarios/23-*.
+// Tests members whose log lost entries, and the commit index in the hard state. Scenarios/24-* and Scenarios/23-* show
+// the full message exchanges.
 
 import Testing
 

@@ -8,7 +8,7 @@ import Testing
     // MARK: Commit
 
     @Test func entriesOfEarlierTermsAreNotCommittedByCounting() {
-        // Paper figure 8: the entry of term 2 is on a majority, yet only an entry of the own term may commit it.
+        // Raft paper, figure 8: the entry of term 2 is on a majority, but only an entry of the current term commits it.
         var solo = Solo(terms: [1, 2], hardState: HardState(term: 3), commit: 1)
         solo.lead()
         solo.acknowledge(from: 2, 2)
@@ -132,9 +132,9 @@ import Testing
         #expect(lowestSent > LogIndex(common), "entries that both have were sent again")
     }
 
-    // MARK: Returning
+    // MARK: Returning followers
 
-    /// Issue 15, 7.1: what was acknowledged before the probe says nothing about what the connection still holds.
+    /// Issue 15, 7.1: acknowledgements from before a probe don't show which appends are still in flight.
     @Test func lateAcknowledgementsDoNotEndAProbe() throws {
         var solo = Solo()
         solo.leadAndCommit()
@@ -153,7 +153,7 @@ import Testing
             }
         }
         #expect(solo.drain().messages.of(.append, to: 3).flatMap(\.entries).isEmpty, "the probe is not answered")
-        // Its own answer, behind those, tells no more than that the way is open.
+        // The answer to the probe arrives after them. It shows only that the connection works.
         solo.receive(.appendResponse, from: 3, term: solo.core.term) {
             $0.index = probe.index
             $0.context = probe.context
@@ -162,7 +162,7 @@ import Testing
         #expect(entries.map(\.index) == Array(before.index + 6...solo.core.lastIndex))
     }
 
-    /// Issue 15, 7.1: the leader that sent this has not heard what the follower acknowledged meanwhile.
+    /// Issue 15, 7.1: the leader sent this append before it received the follower's latest acknowledgements.
     @Test func anAppendFromBeforeTheCommitIndexBringsWhatIsBehindTheLog() {
         var solo = Solo(terms: [1, 1, 2], commit: 2)
         solo.append(term: 2, after: 0, 0, [1, 1, 2, 2, 2], commit: 4)
@@ -343,7 +343,8 @@ import Testing
         #expect(solo.core == before, "nobody has more than the leader")
     }
 
-    /// Issue 15, 7.1: a follower stood still, its link was given up, and its answers to 500 heartbeats come at once.
+    /// Issue 15, 7.1: a follower was paused and its link was dropped. Then its answers to 500 heartbeats arrive at
+    /// once.
     @Test(arguments: [false, true])
     func lateHeartbeatAnswersDoNotSendTheSameEntriesAgain(linkBroke: Bool) throws {
         var solo = Solo()
@@ -371,7 +372,7 @@ import Testing
             solo.receive(.heartbeatResponse, from: 2, term: solo.core.term)
             count(solo.complete())
         }
-        // Nothing of what was sent before arrived: it rejects what does not fit, and takes the rest.
+        // All earlier appends were lost. The follower rejects appends that leave a gap and accepts the rest.
         var last: LogIndex = 1
         for _ in 0..<5000 where !answers.isEmpty {
             let append = answers.removeFirst()

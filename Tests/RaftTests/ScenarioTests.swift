@@ -1,6 +1,6 @@
-// The scenario files of Scenarios/: each is a conversation with a simulated group (see Scenario.swift for the
-// commands). To accept what the core does today, run `RaftCheck scenarios --folder Tests/RaftTests/Scenarios --rewrite
-// 1` and read the difference.
+// Runs the files in Scenarios/. Each holds commands for a simulated group (see Scenario.swift) and the expected output.
+// To accept the core's current behaviour, run this command and review the diff:
+//     RaftCheck scenarios --folder Tests/RaftTests/Scenarios --rewrite 1
 
 import Foundation
 import RaftSimulation

@@ -31,7 +31,7 @@ private func simulate(_ seed: UInt64) -> Simulation? {
     func invariantsHoldUnderFaults(chunk: Int) {
         var counts = SimulationCounts()
         var failures = 0
-        // One after the other, because the kinds of seeds take turns.
+        // Each chunk runs consecutive seeds, because the kind of run rotates with the seed.
         for seed in seedCount * chunk / chunkCount..<seedCount * (chunk + 1) / chunkCount {
             if let simulation = simulate(UInt64(seed)) {
                 counts.add(simulation.counts)

@@ -29,12 +29,12 @@ import Testing
         #expect(solo.drain().snapshotsNeeded == [NodeID(2)])
         solo.receive(.heartbeatResponse, from: 2, term: solo.core.term)
         #expect(solo.drain().snapshotsNeeded.isEmpty, "one transfer at a time")
-        // Failed: the next heartbeat answer asks again.
+        // The transfer fails. The next heartbeat response triggers another.
         solo.step(.snapshotFinished(NodeID(2), index: 0))
         #expect(solo.drain().snapshotsNeeded.isEmpty)
         solo.receive(.heartbeatResponse, from: 2, term: solo.core.term)
         #expect(solo.drain().snapshotsNeeded == [NodeID(2)])
-        // Installed: the log goes on behind it.
+        // The transfer succeeds. Replication continues after the snapshot.
         solo.step(.snapshotFinished(NodeID(2), index: 4))
         solo.acknowledge(from: 2, 4)
         #expect(solo.core.progress[1].state == .replicate)

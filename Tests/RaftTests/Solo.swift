@@ -1,5 +1,4 @@
-// One core whose peers are the test itself: the test writes the messages of the others and reads what comes out. For
-// rules about single, stale or forged messages.
+// A single core whose peers are played by the test. It serves tests of individual, stale or forged messages.
 
 @testable import Raft
 
@@ -73,7 +72,7 @@ struct Solo {
         try core.propose(change, byteCount: change.isLeave ? 0 : 8, log: disk, into: &ready)
     }
 
-    /// Drains, with the storage work handed over but not finished.
+    /// Drains `ready` and hands its writes to the disk, without reporting them as durable.
     @discardableResult
     mutating func drain() -> Ready {
         let drained = ready
@@ -94,7 +93,7 @@ struct Solo {
         }
     }
 
-    /// Drains and finishes.
+    /// Drains `ready` and reports its writes as durable.
     @discardableResult
     mutating func complete() -> Ready {
         let drained = drain()

@@ -1,5 +1,5 @@
-// What a broker takes from a producer: a batch whose records can be read, and nothing that is the broker's to say.
-// Every batch that is refused here would break its readers, or move the high watermark by records that are not there.
+// A broker admits a batch only if its records are readable and it sets no field that is reserved for the broker. Each
+// batch refused here would break its readers, or advance the high watermark by records that don't exist.
 import Records
 import Testing
 
@@ -120,7 +120,7 @@ import Testing
     @Test(arguments: codecs.indices)
     func compressedRecordsAreCheckedAndRead(codec: Int) throws {
         let (attributes, compress) = Self.codecs[codec]
-        // More than one piece of 64 KiB.
+        // More than one chunk of 64 KiB.
         let count = 9000
         let records = ForgedBatch.records(count)
         let plain = try RecordBatchView.admitting(ForgedBatch(count: Int32(count), body: records).bytes)
@@ -160,7 +160,7 @@ import Testing
         refused(ForgedBatch(attributes: 4, count: 1, body: frame), .compressed, "window")
     }
 
-    /// Whatever is changed, the check and the reader agree, and neither reaches outside.
+    /// After any mutation, the check and the reader agree, and neither reads out of bounds.
     @Test func theCheckAdmitsExactlyWhatCanBeRead() throws {
         let seed: UInt64 = 15
         var random = seed

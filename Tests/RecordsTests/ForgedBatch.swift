@@ -1,12 +1,12 @@
-// Batches that no honest encoder makes: any header over any bytes, with the length and the checksum that go with them;
-// and compression by the libraries themselves.
+// Builds batches with any header and any body, but a matching length and checksum. Also compresses test data
+// independently of Strata's compressor.
 import CEngine
 import CLz4
 import CZlib
 import CZstd
 import Records
 
-/// A batch whose checksum holds whatever it says.
+/// A batch with arbitrary fields and a valid checksum.
 struct ForgedBatch {
     var version: Int8 = 2
     var attributes: Int16 = 0
@@ -121,7 +121,7 @@ enum Compressed {
         }
     }
 
-    /// A raw snappy block: literals, and each run of one byte as a copy of what stands before it.
+    /// Encodes a raw Snappy block: literals, and a copy with offset 1 for each run of equal bytes.
     static func snappyBlock(_ bytes: [UInt8]) -> [UInt8] {
         var output: [UInt8] = []
         var length = bytes.count

@@ -1,11 +1,11 @@
-// Record batches: the bytes are Kafka's version 2, whatever was put in comes out, and damage never passes.
+// Record batches use Kafka's format version 2. Records survive encoding, and damage is always detected.
 import Records
 import Testing
 
 @Suite struct RecordBatchTests {
     static let time: Int64 = 1_700_000_000_000
 
-    /// Encoded apart from this code, from the format's description, by a few lines of Python.
+    /// Encoded independently by a short Python script, written from the format's description.
     static let golden =
         "000000000000000000000068ffffffff0299c01cf00000000000020000018bcfe568000000018bcfe6797000000000000000"
         + "4d0003000000280000000326000000011a48656c6c6f2c20576f726c6421003200f30302066b657901040a74726163650401"
@@ -100,7 +100,7 @@ import Testing
         for position in good.indices {
             var bytes = good
             bytes[position] ^= 0x20
-            // Base offset and leader epoch are the leader's to write, so the checksum leaves them out.
+            // The leader sets the base offset and the leader epoch, so the checksum leaves them out.
             if position < 8 || (12..<16).contains(position) {
                 #expect(throws: Never.self) { try RecordBatchView(validating: bytes) }
             } else {
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    /// A batch whose checksum was made to hold again after its content was changed.
+    /// Changes the sample batch and recomputes its checksum.
     static func forged(_ change: (inout [UInt8]) -> Void) -> [UInt8] {
         var bytes = sample().encoded()
         change(&bytes)
@@ -132,7 +132,7 @@ import Testing
         for position in 61..<Self.sample().encoded().count {
             for value in [0x00, 0x01, 0x7F, 0x80, 0xFE, 0xFF] as [UInt8] {
                 let view = try RecordBatchView(validating: Self.forged { $0[position] = value })
-                // Any outcome is right but a trap: fields must lie inside the batch.
+                // Any outcome except a trap is acceptable.
                 if let records = try? view.records() { #expect(records.count == 3) }
             }
         }

@@ -1,4 +1,4 @@
-// What producers compress is smaller or left alone, and reads back as it was, in every codec.
+// With every codec, a batch either shrinks or stays uncompressed, and its records read back unchanged.
 import Records
 import Testing
 

@@ -1,5 +1,5 @@
-// Many logs appended to in one batch hold what as many single appends would leave, through segments, markers and
-// restarts, and one log's failure stays its own.
+// A batched append to many logs has the same result as separate appends, across segments, sync markers and restarts.
+// The failure of one log does not affect the others.
 import FileIO
 import SegmentedLog
 import SimulatedIO
@@ -7,7 +7,7 @@ import TestSupport
 import Testing
 
 @Suite struct AppendTogetherTests {
-    /// More logs than one batch takes.
+    /// More logs than fit into one batch.
     private static let logs = 70
 
     private static func open(_ folder: String, _ files: any FileSystem) throws -> [SegmentedLog] {
@@ -81,7 +81,7 @@ import Testing
         SegmentedLog.append(together: &appends)
         #expect(appends.map { $0.failure?.code } == [.disk, nil, nil, .notContiguous, nil, nil])
         #expect(logs.map(\.lastIndex) == [0, 1, 1, 0, 1, 0])
-        // The disk's failure is final, a refused batch is not.
+        // A disk failure is permanent; a refused batch is not.
         #expect(throws: SegmentedLogError.self) { try logs[0].sync() }
         var model = LogModel()
         try logs[3].append(model.grow(frames: 1, seed: 1), durability: .power)

@@ -1,4 +1,4 @@
-// A segment that is closed before it is full: the log must stay whole wherever the power goes, and its first file can
+// Tests closing a segment before it is full. The log must survive a power cut at any step, and the closed segment can
 // be deleted.
 import FileIO
 import SegmentedLog

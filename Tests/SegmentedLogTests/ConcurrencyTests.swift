@@ -1,4 +1,4 @@
-// Readers and syncs beside the writer: every answer is a run of frames that the log held at some moment.
+// Reads and syncs run concurrently with the writer. Every read returns frames that the log held at a single moment.
 import FileIO
 import SegmentedLog
 import SimulatedIO
@@ -6,7 +6,8 @@ import TestSupport
 import Testing
 
 @Suite struct ConcurrencyTests {
-    /// Payloads name the index and term of their entry, so that a mixture of before and after a truncation shows.
+    /// Each payload holds its entry's index and term. This exposes a read that mixes data from both sides of a
+    /// truncation.
     static func batch(from first: UInt64, count: UInt64, term: UInt64) -> FrameBatch {
         var batch = FrameBatch()
         for index in first..<first + count {
@@ -82,8 +83,8 @@ import Testing
         #expect(again.lastIndex == log.lastIndex && again.recovery.lastTerm == log.lastTerm)
     }
 
-    /// Frames of a header only, so that new ones take exactly the places of those that were cut, and the middle of a
-    /// read of 31 of them and the segment's first marker lies between two frames.
+    /// Frames without payloads, so that new frames land exactly where the truncated ones were. The middle of a read of
+    /// 31 frames plus the segment's first sync marker falls between two frames.
     static func evenBatch(from first: UInt64, count: UInt64, term: UInt64) -> FrameBatch {
         var batch = FrameBatch()
         for index in first..<first + count {
@@ -99,7 +100,7 @@ import Testing
             try log.append(Self.evenBatch(from: 1, count: 31, term: 1), durability: .process)
             files.inTheMiddleOfTheNextRead {
                 #expect(throws: Never.self) {
-                    // The truncation looks for the cut itself; that read has no hook any more.
+                    // The truncation reads the log too, but the hook runs only once.
                     try log.truncate(from: cut)
                     try log.append(Self.evenBatch(from: cut, count: 32 - cut, term: 2), durability: .process)
                 }
@@ -119,7 +120,7 @@ import Testing
         files.inTheMiddleOfTheNextRead {
             #expect(throws: Never.self) { try log.trim(before: 40) }
         }
-        // The file was open already, so its content is still good; the next reader is told.
+        // The first read has the file open already and succeeds. The next read fails.
         #expect(try log.read(from: 1, through: 3, maxBytes: 100_000).lastIndex == 3)
         let error = #expect(throws: SegmentedLogError.self) { try log.read(from: 1, through: 3, maxBytes: 100_000) }
         #expect(error?.code == .outOfRange)

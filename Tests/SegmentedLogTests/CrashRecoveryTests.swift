@@ -1,12 +1,12 @@
-// The log on a disk that loses power: whatever was durable is there afterwards, the rest is a prefix of what was
-// written, and nothing else is ever there. Each seed is one history of appends, syncs, truncations, trims and crashes.
+// After a power cut, the log holds all durable entries, a prefix of the other written entries, and nothing else. Each
+// seed is one history of appends, syncs, truncations, trims and crashes.
 import Base
 import FileIO
 import SegmentedLog
 import SimulatedIO
 import Testing
 
-/// What is known about a log whose machine may lose power at any change of its disk.
+/// A log and its expected contents, on a disk that may lose power at any change.
 private struct CrashHistory {
     let seed: UInt64
     let files: SimulatedFileSystem
@@ -39,7 +39,7 @@ private struct CrashHistory {
 
     mutating func below(_ bound: UInt64) -> UInt64 { random.next() % bound }
 
-    /// One random operation; false when the power went during it.
+    /// Runs one random operation. Returns false if the power failed during it.
     mutating func step() throws -> Bool {
         do {
             switch below(20) {
@@ -71,7 +71,7 @@ private struct CrashHistory {
         }
     }
 
-    /// Opens the log after a crash and compares it with what may be there.
+    /// Crashes the disk, reopens the log, and checks it against the model.
     mutating func recover() throws {
         crashes += 1
         files.crash()
@@ -98,7 +98,7 @@ private struct CrashHistory {
 }
 
 extension LogModel {
-    /// Goes on from what was found.
+    /// Resets the model to the recovered frames.
     mutating func keep(_ found: [Frame], from first: UInt64, nextOffset: UInt64) {
         let term = self.term
         self = LogModel(frames: found, firstIndex: first, term: term + 1)
@@ -128,7 +128,7 @@ extension LogModel {
         return (crashes, framesLost)
     }
 
-    /// 500 histories in four parts, which run beside each other.
+    /// 500 histories in four parts, which run in parallel.
     @Test(arguments: [0, 125, 250, 375])
     func durableEntriesSurviveAndTheRestIsAPrefix(first: UInt64) throws {
         let result = try Self.run(seeds: first..<first + 125)

@@ -1,5 +1,5 @@
-// Damage: files cut at every byte, every byte flipped, garbage behind the end, failing writes and syncs. The answer is
-// an error or a prefix, never wrong data, and never the silent loss of what a marker proves to have been durable.
+// Tests damage: truncation at every byte, a flip in every byte, trailing garbage, and failing writes and syncs. The log
+// returns an error or a prefix, never wrong data. It never silently loses entries that a sync marker proves durable.
 import Base
 import FileIO
 import SegmentedLog
@@ -7,12 +7,12 @@ import SimulatedIO
 import Testing
 
 @Suite struct DamageTests {
-    /// A log of a few segments, as files, and what it holds.
+    /// The files of a log with a few segments, and its expected entries.
     struct Sample {
         var files: [(name: String, bytes: [UInt8])] = []
         var model = LogModel()
         let options: SegmentedLog.Options
-        /// Frames of the last append, which nothing proves to have been durable.
+        /// The number of frames in the last append. No sync marker proves them durable.
         let lastBatch: Int
 
         init(steps: Int = 10, segmentBytes: UInt64 = 600) throws {
@@ -44,7 +44,8 @@ import Testing
             return disk
         }
 
-        /// Opens and reads a changed log: how many entries come, or nil for an error. Fails when they are not a prefix.
+        /// Returns the number of entries in a changed log, or nil on an error. The entries must be a prefix of the
+        /// model.
         func entriesRead(_ disk: SimulatedFileSystem, _ what: String) throws -> Int? {
             do {
                 let log = try SegmentedLog.open(directory: "log", fileSystem: disk, options: options)
@@ -58,7 +59,7 @@ import Testing
         }
     }
 
-    /// A bit that changes under a running log takes no other entry along.
+    /// If a bit flips in an open log, the entries before the damaged one stay readable.
     @Test func whatStandsInFrontOfDamageIsRead() throws {
         try withTemporaryFolder { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files)
@@ -71,7 +72,7 @@ import Testing
             let name = try #require(try files.list(folder).first { $0.hasSuffix(".log") })
             let file = try files.open("\(folder)/\(name)", .readWrite)
             let bytes = try file.read(count: Int(try file.size()), at: 0)
-            // Behind the last payload are zeros that were written ahead.
+            // Preallocated zeros follow the last payload.
             let last = UInt64(try #require(bytes.lastIndex { $0 != 0 }))
             try file.write(bytes: try file.read(count: 1, at: last).map { $0 ^ 1 }, at: last)
             #expect(try log.read(from: 1, through: 3, maxBytes: .max).lastIndex == 2)
@@ -94,12 +95,12 @@ import Testing
         #expect(Set(counts).count > 2)
     }
 
-    /// In several segments, whose closed ones were durable as a whole, and in one, where only markers tell.
+    /// Runs with several segments (closed ones are known to be durable) and with one (only sync markers prove it).
     @Test(arguments: [(10, 600), (11, 100_000)])
     func everyFlippedByteIsAnErrorOrAPrefix(steps: Int, segmentBytes: UInt64) throws {
         let sample = try Sample(steps: steps, segmentBytes: segmentBytes)
         let total = sample.model.frames.count
-        // The newest marker stands in front of the last batch, whose frames are all that may be taken for a torn write.
+        // The newest sync marker precedes the last batch, so only that batch may be treated as a torn write.
         let promised = total - sample.lastBatch
         var prefixes = 0
         var errors = 0
@@ -172,7 +173,7 @@ import Testing
         var random = SeededRandom(seed: 4)
         let garbage = (0..<200).map { _ in UInt8.random(in: 0...255, using: &random) }
         var other = LogModel()
-        // A whole valid frame that does not continue the log, and markers that lie about their place.
+        // Valid frames that don't continue the log, and sync markers at the wrong position.
         let stale = other.grow(frames: 3, seed: 9).bytes
         let copy = Array(last.bytes)
         for tail in [
@@ -189,14 +190,14 @@ import Testing
 
     @Test func aLogInsideATornPayloadProvesNothing() throws {
         let sample = try Sample(segmentBytes: 100_000)
-        // A longer log of the same entries: its markers promise more than this log holds, but elsewhere.
+        // A longer log with the same start. Its sync markers cover more entries, but land at the wrong positions here.
         let longer = try Sample(steps: 20, segmentBytes: 100_000)
         for gap in [1, 48, 333] {
             let tail = [UInt8](repeating: 0x53, count: gap) + longer.files[0].bytes
             let disk = try sample.disk(changing: 0, to: sample.files[0].bytes + tail)
             #expect(try sample.entriesRead(disk, "gap \(gap)") == sample.model.frames.count)
         }
-        // The same bytes in their own places do prove it: the file below is the longer log with a hole.
+        // At their correct positions the sync markers count: this is the longer log with one flipped bit.
         var holed = longer.files[0].bytes
         holed[sample.files[0].bytes.count + 60] ^= 1
         let disk = try sample.disk(changing: 0, to: holed)
@@ -206,7 +207,7 @@ import Testing
     @Test func damageBelowAMarkIsNamedAndNothingIsCut() throws {
         let sample = try Sample(segmentBytes: 100_000)
         var bytes = sample.files[0].bytes
-        // Payload of the first entry, behind the segment's first marker and the entry's header.
+        // The payload of the first entry follows the segment's first sync marker and the entry's header.
         bytes[2 * FrameHeader.byteCount] ^= 1
         let disk = try sample.disk(changing: 0, to: bytes)
         let error = #expect(throws: SegmentedLogError.self) {

@@ -1,4 +1,4 @@
-// Folders of damaged replicas that are set aside on a real disk, whose names have a limit.
+// Sets aside the folders of damaged replicas on a real disk, which limits the length of names.
 import FileIO
 import PosixIO
 import SegmentedLog
@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 @Suite struct DamagedFolderTests {
-    /// The longest names that partitions have: two of one topic, equal but for their end.
+    /// Uses two partitions of a topic with the longest allowed name. Their names differ only at the end.
     @Test func foldersWithTheLongestNamesAreSetAside() throws {
         let folder = try TemporaryFolder()
         let disk = PosixFileSystem()

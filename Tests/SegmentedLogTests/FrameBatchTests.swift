@@ -79,7 +79,7 @@ import Testing
         #expect(batch.slice(from: 4, through: 3).isEmpty)
     }
 
-    /// A frame whose checksums hold but whose numbers no log reaches: adding to them would overflow.
+    /// The checksums are valid, but the index or offset is so large that adding to it could overflow.
     @Test(arguments: [(UInt64.max, 0), (1, UInt64.max), (1 << 62, 0), (1, 1 << 62)] as [(UInt64, UInt64)])
     func numbersThatNoLogReachesAreRefused(index: UInt64, baseOffset: UInt64) {
         var batch = FrameBatch()

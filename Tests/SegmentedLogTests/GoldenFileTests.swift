@@ -1,4 +1,4 @@
-// Golden files of the segmented log and of term and vote: read as ever, written as ever.
+// The golden files of the segmented log and the hard state must stay readable, and new files must match them exactly.
 import CEngine
 import FileIO
 import SegmentedLog
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    /// An index whose checksum holds but that no segment has: it is made anew.
+    /// An index file with a valid checksum but impossible contents is rebuilt.
     @Test func indexesThatLieAreRebuilt() throws {
         let files = try Fixture("SegmentedLog").load()
         let name = try #require(files.first { $0.name.hasSuffix(".index") }).name
@@ -87,7 +87,7 @@ import Testing
         let all = try SegmentedLog.dump(segment: name, fileSystem: disk, limit: .max).frames
         let some = try SegmentedLog.dump(segment: name, fileSystem: disk, limit: 2)
         #expect(some.frames == Array(all.prefix(2)) && some.omitted == all.count - 2)
-        // Zeros that were written ahead are no damage.
+        // Preallocated zeros are not damage.
         let file = try disk.open(name, .readWrite)
         try file.truncate(to: UInt64(files[0].bytes.count) + 1000)
         #expect(try SegmentedLog.dump(segment: name, fileSystem: disk, limit: .max).fault == nil)

@@ -1,4 +1,4 @@
-// Term and vote on disk: what was stored is loaded, a torn slot leaves the other one, and nothing is ever invented.
+// Tests the file with term and vote. It loads only values that were stored, and uses the other slot if one is torn.
 import CEngine
 import FileIO
 import PosixIO
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    /// After a downgrade the older slot would be taken, and a vote be forgotten.
+    /// Falling back to the older slot after a downgrade would forget a vote.
     @Test func aSlotOfANewerVersionIsNotPassedOver() throws {
         try withTemporaryFolder { folder, files in
             try files.createDirectory(folder)
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    /// What was stored behind the last number was forgotten at the next start.
+    /// Regression: a record stored after the highest sequence number was lost at the next start.
     @Test func whatCannotBeReadAgainIsNotStored() throws {
         try withTemporaryFolder { folder, files in
             try files.createDirectory(folder)
@@ -104,7 +104,7 @@ import Testing
         }
     }
 
-    /// A slot that counts further than any store can is damage, whatever its checksum says.
+    /// A slot with an unreachable sequence number counts as damaged, even with a valid checksum.
     @Test func aSlotThatCannotBeIsLeftOut() throws {
         try withTemporaryFolder { folder, files in
             try files.createDirectory(folder)
@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    /// Slots of the version before, which knew term and vote only: `SLV1`, 1, sequence 5, term 3, vote 9.
+    /// Version 1 slots hold only term and vote: `SLV1`, 1, sequence 5, term 3, vote 9.
     @Test func aFileOfTheVersionBeforeIsRead() throws {
         try withTemporaryFolder { folder, files in
             try files.createDirectory(folder)
@@ -145,7 +145,7 @@ import Testing
         }
     }
 
-    /// Once both slots hold the same, damage to either of them takes nothing along.
+    /// Once both slots hold the same record, damage to one of them loses nothing.
     @Test func aSettledFileSurvivesDamageToEitherSlot() throws {
         try withTemporaryFolder { folder, files in
             try files.createDirectory(folder)

@@ -5,7 +5,7 @@ import Synchronization
 
 final class HookedFileSystem: FileSystem {
     private let base: any FileSystem
-    /// Taken and called once, by the next read of a `.log` file, between its two halves.
+    /// The next read of any file calls this once, between its two halves.
     private let hook = Mutex<(@Sendable () -> Void)?>(nil)
 
     init(_ base: any FileSystem) {

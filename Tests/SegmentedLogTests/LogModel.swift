@@ -1,4 +1,4 @@
-// What a log should hold, kept as plain arrays, and the means to compare the two.
+// A model of a log in plain arrays, with helpers that compare it with a real log.
 import Base
 import FileIO
 import Glibc
@@ -34,7 +34,7 @@ struct LogModel {
         self.term = term
     }
 
-    /// States the next offset of a log that may be empty.
+    /// Sets the next offset, which an empty log can't derive from its frames.
     mutating func advance(to offset: UInt64) { nextOffset = offset }
 
     var lastIndex: UInt64 { firstIndex + UInt64(frames.count) - 1 }

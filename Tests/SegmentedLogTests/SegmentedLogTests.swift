@@ -12,7 +12,7 @@ import Testing
         options.segmentBytes = 1000
         options.indexIntervalBytes = 200
         options.naming = naming
-        // The tests of damage know where each file ends.
+        // The damage tests need each file to end with its last frame.
         options.fillsAhead = false
         return options
     }
@@ -218,7 +218,7 @@ import Testing
         }
     }
 
-    /// Gaps can take more offsets than a segment's index has room for: the log goes on in a new segment.
+    /// Gaps can span more offsets than a segment's index can address. The log then starts a new segment.
     @Test func hugeGapsRoll() throws {
         try withTemporaryFolder { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())

@@ -1,5 +1,5 @@
-// A marker that was written behind a durable batch and never synced must not cost the batches behind it: a durable
-// write covers its own sectors only.
+// A durable write covers only its own sectors, so a sync marker before it may still be unsynced. A power cut must not
+// lose the durable batches that follow such a marker.
 import FileIO
 import SimulatedIO
 import Testing

@@ -1,5 +1,5 @@
-// A power cut that may have taken acknowledged writes along is noticed at the next start; the end of a process is not
-// mistaken for one.
+// The next start detects a power cut that may have lost acknowledged writes. It does not mistake a process exit for a
+// power cut.
 import FileIO
 import SegmentedLog
 import SimulatedIO
@@ -14,7 +14,7 @@ import Testing
         let record = HardStateRecord(term: 4, vote: 1, commit: 7, floor: LogFloor(index: 8, term: 3, head: 2))
         try open().store(record)
         try open().noteUnsynced()
-        // The process ended: the page cache is whole.
+        // Only the process ended, so the page cache is intact.
         #expect(try !open().mayHaveLostWrites)
         disk.crash()
         let file = try open()

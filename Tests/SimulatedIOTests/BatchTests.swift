@@ -1,5 +1,5 @@
-// What every backend owes to the callers of a batch: each operation its own outcome, whatever the order; and the same
-// bytes from the same seeded history on every backend.
+// Tests batched I/O on every backend. Each operation has its own outcome, in any order of execution. The same seeded
+// history gives the same bytes on every backend.
 import Base
 import FileIO
 import PosixIO
@@ -93,7 +93,7 @@ import Testing
             do {
                 _ = try files.open(path, .create, .direct)
             } catch let error as FileIOError {
-                // A file system without O_DIRECT says so; there is nothing else to check on it.
+                // The file system does not support O_DIRECT, so there is nothing more to check.
                 #expect(error.reason == .other)
                 return
             }
@@ -126,7 +126,7 @@ import Testing
     }
 }
 
-/// Random calls on a few files; what came of each, in words.
+/// Makes random calls on a few files and records each outcome as text.
 private struct DiskHistory {
     private var random: SeededRandom
     private let files: any FileSystem

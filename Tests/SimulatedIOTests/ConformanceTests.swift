@@ -1,4 +1,4 @@
-// What every backend owes its callers, checked on each of them in the same words.
+// Runs the same checks of the `FileSystem` contract on every backend.
 import FaultyIO
 import FileIO
 import Glibc
@@ -12,7 +12,7 @@ enum Backend: String, CaseIterable, CustomTestStringConvertible {
     case posix, simulated, uring
     /// POSIX behind a cache that dies with the process, and POSIX with a fault that never strikes.
     case powerLoss, faulty
-    /// Every single operation through the ring.
+    /// io_uring for every operation, even outside a batch.
     case uringAlone
 
     var testDescription: String { rawValue }

@@ -1,5 +1,5 @@
-// The simulated disk's own promises: what was synced survives a crash, what was not may be anything in between, and the
-// same seed gives the same outcome.
+// Tests the simulated disk. Synced data survives a crash; unsynced data may be old, new or a mix. The same seed gives
+// the same outcome.
 import FileIO
 import SimulatedIO
 import Testing

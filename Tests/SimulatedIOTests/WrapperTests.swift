@@ -1,5 +1,5 @@
-// Faults around a real disk: what a power loss leaves when the process is killed (here: forgotten), against a model of
-// names and bytes; and the faults that are late or fail.
+// Tests fault injection around a real disk: the names and bytes that survive a power loss, and delayed or failing
+// calls. A new wrapper over the same folder stands for a restarted process.
 import FaultyIO
 import FileIO
 import PosixIO
@@ -10,7 +10,7 @@ import Testing
     private func withDisk(_ body: (_ restart: () -> any FileSystem, String) throws -> Void) throws {
         try Backend.posix.withFolder { files, folder in
             try files.createDirectory(folder + "/data")
-            // Only the real disk is left from the process before.
+            // A restart keeps only the data that reached the real disk.
             try body(
                 { DiskFault(.powerLoss).wrap(PosixFileSystem(), folder: folder, seed: 1) }, folder + "/data")
         }
@@ -49,7 +49,7 @@ import Testing
                 try file.write(bytes: Array(name.utf8), at: 0, durability: .power)
             }
             try files.syncDirectory(folder)
-            // A circle through a third name, a removal, and a name that is made again.
+            // Swap two names through a third, then remove a name and create it again.
             try files.rename(folder + "/a", to: folder + "/x")
             try files.rename(folder + "/b", to: folder + "/a")
             try files.rename(folder + "/x", to: folder + "/b")

@@ -1,6 +1,5 @@
-// What a node has lost while it was stopped is evidence, not a new beginning: the exact cases in which acknowledged
-// data was once forgotten. Each says what the node must do: refuse the replica by name, or rebuild it from its peers
-// without a vote.
+// A node must not treat files lost while it was stopped as a fresh start. These cases once lost acknowledged data. The
+// node must refuse the replica by name, or rebuild it from its peers and not vote meanwhile.
 import Broker
 import Cluster
 import FileIO
@@ -68,7 +67,7 @@ struct AbsenceCluster {
 }
 
 @Suite struct AbsenceSimulationTests {
-    /// n2 has acknowledged what n3 has not; n1, which has it too, is down. n2 lost its folder.
+    /// n1 and n2 acknowledge records that n3 lacks. Then n1 stays down and n2 loses its folder.
     @Test func aDeletedTopicFolderForgetsNothingThatWasAcknowledged() throws {
         for seed in 1...6 as ClosedRange<UInt64> {
             let tt = try AbsenceCluster(seed: seed)
@@ -117,7 +116,7 @@ struct AbsenceCluster {
         }
     }
 
-    /// A lone replica has nobody to ask: it stays closed, the rest of the node serves.
+    /// A single replica has no peer to rebuild from. It stays closed while the rest of the node serves.
     @Test(arguments: ["delete folder", "delete log", "empty log", "cut log", "flip"])
     func aLoneReplicaStaysClosed(how: String) throws {
         let tt = try AbsenceCluster(seed: 4, size: 1)
@@ -143,7 +142,7 @@ struct AbsenceCluster {
         #expect(node.node?.statuses.status(of: .keyValue)?.role == .leader)
     }
 
-    /// Each of these files says who the replica is; without it nothing is made up.
+    /// Each of these files is part of a replica's identity. The node must not recreate a missing one.
     @Test(arguments: ["keyvalue.state", "controller.state", "registry"])
     func aMissingIdentityFileOfTheNodeIsRefused(name: String) throws {
         for size in [1, 3] {

@@ -1,5 +1,5 @@
-// The numbers of a cluster's metrics: what is produced counts once over all nodes, and a replica that is gone is missed
-// until it is back.
+// Cluster metrics: a produced record counts once across all nodes, and a partition counts as under-replicated until its
+// missing replica returns.
 import Broker
 import Cluster
 import Records

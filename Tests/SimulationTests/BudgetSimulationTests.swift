@@ -1,5 +1,5 @@
-// What a node holds is bounded by what it may open, and its upkeep is bounded too: topics beyond the budget, names at
-// the limit, hashes of the whole state.
+// A node's resource limits: topics beyond the budget of open files, names of the maximum length, and concurrent state
+// hashes.
 import Broker
 import Cluster
 import FileIO

@@ -1,5 +1,5 @@
-// Members of a classic group (JoinGroup, SyncGroup) through the service that front ends call, while they are killed and
-// paused and the nodes that coordinate them crash and lose each other. No part may belong to two of them at any time.
+// Members of a classic group (JoinGroup, SyncGroup) use the service behind the front ends. They are killed and paused,
+// and their coordinators crash and are isolated. No part may have two owners at any time.
 import Cluster
 import ConsumerGroups
 import GroupService
@@ -19,14 +19,14 @@ private final class ClassicClient: Sendable {
         var isNew = true
         var phase = Phase.join
         var generation: Int32 = 0
-        /// From the group's leader, for the next sync.
+        /// The assignments that the group's leader sends with its next sync.
         var division: [ClassicAssignment] = []
         var owned: Set<UInt8> = []
-        /// On the world's clock: until then nobody else has what it owns.
+        /// Until this time on the world's clock, no other member owns this client's parts.
         var sessionEnd: UInt64 = 0
         var nextRequest: UInt64 = 0
         var isAsking = false
-        /// Of the request under way. One without an answer is given up: its node is gone, and the connection with it.
+        /// The number of the request in flight. It is abandoned at `requestEnd`, as if its connection had broken.
         var request = 0
         var requestEnd: UInt64 = 0
         var isDead = false
@@ -37,7 +37,7 @@ private final class ClassicClient: Sendable {
 
     static let group = "classic"
     private static let sessionTimeoutMs: UInt32 = 2_000
-    /// A tenth is left for clocks and their milliseconds.
+    /// In nanoseconds, with a margin of 10% for clock error and rounding.
     private static let session = UInt64(sessionTimeoutMs) * 900_000
 
     let name: String

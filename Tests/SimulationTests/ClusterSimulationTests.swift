@@ -1,5 +1,5 @@
-// Three nodes elect, write, crash and recover, once for every seed. An acknowledged write must be there afterwards, a
-// write that was refused as "not applied" must not be, and all replicas must hold the same.
+// Three nodes elect, write, crash and recover, once for every seed. No acknowledged write may be lost, and all replicas
+// must end with the same state.
 import Base
 import Cluster
 import KeyValue
@@ -28,7 +28,7 @@ private func number(_ bytes: [UInt8]) -> UInt64 {
 @Suite struct ClusterSimulationTests {
     private static let steps = 40
     private static let stepsMax = 400
-    /// Writes of the keys. With fewer a run says nothing.
+    /// A run needs more acknowledged key writes than this to be meaningful.
     private static let acknowledgedMin = 30
     static let seeds = (0..<200).map { UInt64($0) }
 
@@ -84,7 +84,7 @@ private func number(_ bytes: [UInt8]) -> UInt64 {
         return world.hash
     }
 
-    /// The same moment on every node, asked for before it came: all must answer for the very entry, and the same.
+    /// Asks every node for its hash at a future index. All must answer for exactly that index, with the same hash.
     private func compareHashes(_ cluster: SimulatedCluster, seed: UInt64) throws {
         let index = try #require(cluster.leader?.node?.statuses.status(of: .keyValue)?.lastIndex) + 1
         for (group, index) in [(GroupID.keyValue, index), (.firstPartition, nil)] {

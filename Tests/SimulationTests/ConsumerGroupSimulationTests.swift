@@ -1,5 +1,5 @@
-// Consumers join, leave, die and sleep while the nodes that coordinate them crash and lose each other. No partition may
-// be read by two of them at any time, and no committed offset may go back. Once for every seed.
+// Consumers join, leave, die and pause while their coordinators crash and are isolated. For every seed, no partition
+// may have two readers at once, and no committed offset may decrease.
 import Cluster
 import ConsumerGroups
 import GroupService
@@ -39,7 +39,7 @@ private let partitions: UInt32 = 8
             living.removeAll { $0 === victim }
         }
 
-        /// Lets everybody live for so long, or until `done`.
+        /// Runs the consumers and the cluster for `duration`, or until `done`.
         @discardableResult
         func live(for duration: UInt64, until done: () -> Bool = { false }) -> Bool {
             let end = world.now + duration
@@ -51,7 +51,7 @@ private let partitions: UInt32 = 8
             return done()
         }
 
-        /// Every partition is read by somebody.
+        /// Whether all partitions are assigned, and evenly.
         var isSettled: Bool {
             let owned = living.map { $0.owned(at: world.now) }
             return owned.reduce(0) { $0 + $1.count } == Int(partitions)
@@ -88,7 +88,7 @@ private let partitions: UInt32 = 8
         try compareReplicas(run)
     }
 
-    /// The same groups everywhere, also after all nodes were down.
+    /// Restarts all nodes and checks that each has the group and its committed offsets.
     private func compareReplicas(_ run: Run) throws {
         let acknowledged = run.ledger.acknowledged
         for node in run.cluster.nodes { node.crash() }

@@ -1,5 +1,5 @@
-// The controller's log is cut, so that its state is in a file and in a few entries behind it: nodes restart from that,
-// new and lagging ones get it from the others, and one that has lost it is rebuilt or refused by name.
+// The controller's log is truncated, so its state is a snapshot file plus a few entries. Nodes restart from that file,
+// and new or lagging nodes receive it. A replica that lost the file is rebuilt or refused by name.
 import AccessControl
 import Base
 import Broker
@@ -47,8 +47,7 @@ import Testing
                 .topics(.create(name: name, partitions: 2, replicationFactor: 3, settings: TopicSettings())))
         }
 
-        /// Fills the log with commands that change nothing, until it is cut behind what it holds now on all running
-        /// nodes.
+        /// Proposes commands without effect until every running node has truncated its log past the current end.
         func cutLogs() throws {
             let targets = (0..<1000).map { ReachedTarget(group: GroupID(rawValue: 1 << 50 + $0), version: 1) }
             let last = try propose(.topics(.reached(targets)))
@@ -78,7 +77,7 @@ import Testing
         }
 
         func expectSettled(_ comment: Comment? = nil, sourceLocation: SourceLocation = #_sourceLocation) {
-            // Commands that a node makes by itself come in the first moments.
+            // Let the nodes propose their own start-up commands first.
             cluster.world.run(for: 3 * second)
             let isDone = cluster.world.run(for: 40 * second) { isSettled }
             #expect(isDone, comment, sourceLocation: sourceLocation)
@@ -117,7 +116,7 @@ import Testing
         let (away, world) = (run.nodes[2], run.cluster.world)
         let filler = [UInt8](repeating: 1, count: 16)
         let password = PasswordHash(rounds: 2, blockSize: 1, parallelism: 1, salt: filler, digest: filler)
-        // Each node asks for the same changes at once, and notes whether it shows a change that it has made.
+        // All nodes request a change at once. Each that succeeds records whether its own table shows the change.
         func race(_ change: (String) -> AccessChange) throws -> [Bool] {
             let shown = Mutex<[Bool]>([])
             for node in run.nodes {
@@ -156,7 +155,7 @@ import Testing
         #expect(isSame)
     }
 
-    /// Whoever was away gets the state, with crashes at any moment of that, and deletes what it has lost meanwhile.
+    /// A returning node receives the snapshot despite crashes, and deletes the partitions that were removed meanwhile.
     @Test(arguments: (0..<8).map { UInt64($0) })
     func whoeverWasAwayGetsTheState(seed: UInt64) throws {
         let run = try Run(seed: 10 + seed)
@@ -203,7 +202,7 @@ import Testing
         case "flip": try DiskImage.flip(Self.state, at: 60, mask: 1, on: node.fileSystem)
         default: try older.restore(Self.state, on: node.fileSystem)
         }
-        // How it loses these partitions it can't learn from the state that it gets.
+        // The snapshot that the node receives will not mention these deleted partitions.
         let id = try #require(run.nodes[0].node?.topics.record("events")?.id)
         try run.propose(.topics(.delete(id: id)))
         try run.create("later")
@@ -227,7 +226,7 @@ import Testing
         }
         #expect(error?.description.contains("from a backup") == true, "\(String(describing: error))")
 
-        // The last byte of the log's last frame: what the state covers is left.
+        // Damage the log's last entry. The entries that the snapshot covers survive the repair.
         try whole.restore(Self.folder, on: node.fileSystem)
         let last = try #require(try node.fileSystem.list(Self.folder).last { $0.hasSuffix(".log") })
         let size = try node.fileSystem.open("\(Self.folder)/\(last)", .read).size()

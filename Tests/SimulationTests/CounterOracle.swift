@@ -1,6 +1,5 @@
-// Clients that add to counters in sessions, through crashes: whatever happens to an answer, the same write is sent
-// again, to any node, sometimes to two at a time. In the end each counter must be the sum of what was added, neither
-// less nor more.
+// Clients that increment counters in sessions while nodes crash. They resend each unanswered write to any node,
+// sometimes to two at once. In the end each counter must equal the sum of its increments.
 import Base
 import Cluster
 import KeyValue
@@ -15,7 +14,7 @@ final class CounterOracle: Sendable {
         var sequence: UInt64 = 1
         /// Answered writes.
         var done: UInt64 = 0
-        /// Attempts whose answers are still to come; a crash may take them along.
+        /// Attempts that await an answer, which a crash may lose.
         var underWay = 0
         var waited = 0
         var sum: Int64 = 0
@@ -27,7 +26,7 @@ final class CounterOracle: Sendable {
         var problems: [String] = []
     }
     private let state: Mutex<State>
-    /// Rounds after which an answer is taken for lost.
+    /// Rounds after which an answer counts as lost.
     private static let patience = 20
 
     init(clients: Int) {
@@ -37,7 +36,7 @@ final class CounterOracle: Sendable {
     private static func key(_ client: Int) -> [UInt8] { Array("counter-\(client)".utf8) }
     private static func amount(_ sequence: UInt64) -> Int64 { Int64(sequence % 7) - 2 }
 
-    /// Lets every client that waits for nothing send something.
+    /// Lets each idle or timed-out client send a request.
     func advance(in cluster: SimulatedCluster) {
         let count = state.withLock { $0.clients.count }
         for client in 0..<count {
@@ -83,7 +82,7 @@ final class CounterOracle: Sendable {
         _ state: inout State, _ client: Int, _ sequence: UInt64, _ result: Result<UInt64, RequestError>
     ) {
         state.clients[client].underWay = max(0, state.clients[client].underWay - 1)
-        // A late answer of a write that another attempt brought home.
+        // The answer is late if another attempt has already completed the write.
         let isLate = state.clients[client].sequence != sequence
         switch result {
         case .success(let bits):
@@ -109,7 +108,7 @@ final class CounterOracle: Sendable {
         }
     }
 
-    /// Brings every write home and compares.
+    /// Completes the outstanding writes and checks the counters.
     func finish(in cluster: SimulatedCluster, seed: UInt64) {
         let targets = state.withLock { $0.clients.map { $0.done + 3 } }
         for _ in 0..<400 where !state.withLock({ zip($0.clients, targets).allSatisfy { $0.done >= $1 } }) {
@@ -122,7 +121,7 @@ final class CounterOracle: Sendable {
         #expect(end.problems.isEmpty, "seed \(seed): \(end.problems.prefix(3))")
         for (number, client) in end.clients.enumerated() {
             #expect(client.done >= targets[number], "seed \(seed): client \(number) did not finish")
-            // A duplicate of the last one may have come home after the others; it must not have counted.
+            // A late duplicate of the last write must not have been counted.
             for node in cluster.nodes {
                 let value = try? node.node?.store?.get(Self.key(number))
                 let expected = Array("\(client.sum)".utf8)

@@ -1,5 +1,5 @@
-// Damage that a running leader meets when somebody reads its log: the others have the same entries, so the replica is
-// rebuilt from them and readers go on.
+// A running leader finds damage while reading its log. The replica is rebuilt from the other members, and readers
+// continue.
 import Broker
 import Cluster
 import FileIO
@@ -11,7 +11,7 @@ import Testing
     private static let values = (0..<6).map { "m\($0)" }
     private static let segment = "data/tt-0/00000000000000000000.log"
 
-    /// A byte in the middle of the fourth record's frame or near it.
+    /// Damages a byte in or near the fourth record's frame.
     private func damage(_ node: SimulatedNode) throws {
         try node.fileSystem.damage(Self.segment, at: 500, mask: 4)
     }
@@ -50,7 +50,7 @@ import Testing
         try expectAllValues(tt, seed: seed)
     }
 
-    /// The leader read the same entries again and again without a pause, and the follower never came back.
+    /// Regression: the leader reread the damaged entries without a pause, and the follower never caught up.
     @Test(arguments: 0..<4)
     func whatAFollowerNeedsIsSentByAnotherMember(seed: Int) throws {
         let tt = try AbsenceCluster(seed: UInt64(seed))
@@ -62,15 +62,15 @@ import Testing
         try nodes[0].start()
         try nodes[1].start()
         #expect(tt.cluster.world.run(for: 20_000_000_000, until: { tt.leader != nil }), "seed \(seed)")
-        // A replica that can't even apply its log would be the second one that is lost, and nobody could know the rest.
+        // Let the leader apply its log first. Otherwise a second replica would be lost, and the group with it.
         tt.run(seconds: 3)
         let damaged = try #require(tt.leader)
         try damage(damaged)
         try nodes[2].start()
         tt.run(seconds: 40)
         #expect(damaged.reports.texts(of: .logReadFailed).count < 100, "seed \(seed): it must rest between its tries")
-        // Two replicas without a vote would be one too many: the damaged one is rebuilt when it is read the next time,
-        // or leads the next time because it is the preferred leader.
+        // Only one replica may be without a vote at a time. The damaged one is rebuilt when it is next read, or when it
+        // leads again as the preferred leader.
         #expect(tt.leader != nil, "seed \(seed): \(state(of: tt))")
         try expectAllValues(tt, but: tt.leader === damaged ? nil : damaged, seed: seed)
     }

@@ -1,5 +1,5 @@
-// All files of a stopped simulated node as values, and what can happen to them behind its back: deleted, emptied, cut,
-// altered, replaced by an older copy. Whatever is done to the disk is durable at once.
+// Copies of a stopped simulated node's files, and faults for them: deleted, emptied, truncated, altered, or replaced by
+// an older copy. Every change is durable at once.
 import Base
 import FileIO
 import SimulatedIO
@@ -100,8 +100,8 @@ enum FileFault: CustomStringConvertible {
     /// Draws a fault for a node whose files are `image`.
     /// - Parameters:
     ///   - older: an earlier image of the same node; nil when nothing may be restored.
-    ///   - isSealed: the node stopped in order: then what is in its logs is known. After a crash the last instant is
-    ///     not, so that only whole files are lost.
+    ///   - isSealed: whether the node stopped cleanly. After a crash the logs' ends are unknown, so the fault removes
+    ///     or empties only whole files and folders.
     static func draw(
         from image: DiskImage, older: DiskImage?, isSealed: Bool, _ random: inout SeededRandom
     ) -> FileFault? {
@@ -121,7 +121,7 @@ enum FileFault: CustomStringConvertible {
                 path, at: UInt64.random(in: 0..<size, using: &random),
                 mask: 1 << UInt8.random(in: 0..<8, using: &random))
         case 4:
-            // An older term and vote, alone, can't be told from the newest.
+            // A node alone can't detect that its term and vote were replaced by older ones.
             guard let older, !path.hasPrefix("data/node/raft"), older.files[path] != nil || older.folders.contains(path)
             else { return nil }
             return .restore(path)

@@ -1,5 +1,5 @@
-// Many groups seek a leader at once, and each vote is a durable write of its own: the queue in front of the disk is
-// then longer than the time after which an election is tried again. Groups must not make it longer by trying.
+// Many groups hold elections at once, and each vote is a separate durable write. A vote then waits for the disk longer
+// than the election retry time. Retries must not make the disk queue grow.
 import Broker
 import Cluster
 import Raft
@@ -63,8 +63,8 @@ import Testing
         for node in cluster.nodes { try node.start() }
         #expect(areAllLed(in: cluster, within: 5 * Self.second), "\(ledGroups(cluster)) groups have a leader")
         let tries = candidacies(cluster)
-        // Three for each group: the first candidates ask again before the others' disks have written their votes. In a
-        // storm they are more than ten.
+        // Expect three per group, because the first candidates retry before the others have written their votes. An
+        // election storm causes more than ten.
         #expect(tries <= 4 * Self.partitions, "\(tries) candidacies for \(Self.partitions) groups")
     }
 }

@@ -1,5 +1,5 @@
-// Networks whose round trips are longer than the election times that were set: the times follow what is measured, so
-// that a cluster elects, keeps its leader and acknowledges writes (issue 15, 7.4).
+// Round trips exceed the configured election timeouts. The timeouts adapt to the measured delay, so the cluster elects
+// a leader, keeps it and acknowledges writes (issue 15, 7.4).
 import Cluster
 import KeyValue
 import Raft
@@ -35,7 +35,7 @@ import Testing
         cluster.nodes.reduce(0) { $0 + ($1.counters?.candidacies.load(ordering: .relaxed) ?? 0) }
     }
 
-    /// Round trips of 60 ms caused candidacies, and with 200 ms no write was acknowledged.
+    /// Regression: round trips of 60 ms caused elections, and at 200 ms no write was acknowledged.
     @Test(arguments: [UInt64(30), 100, 250], [UInt64(1), 2, 3])
     func writesAreAcknowledgedOverALongWay(oneWay: UInt64, seed: UInt64) throws {
         let cluster = try cluster(seed, oneWay: oneWay...(oneWay + 1))

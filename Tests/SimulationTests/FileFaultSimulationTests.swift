@@ -40,7 +40,7 @@ final class FileFaultRun {
     private let counters = CounterOracle(clients: 2)
     private var older: [NodeID: DiskImage] = [:]
     private var history: [String] = []
-    /// Of the victim, in this round.
+    /// The victim's paths that were damaged in this round.
     private var damaged: [String] = []
 
     private var world: SimulatedWorld { cluster.world }
@@ -74,7 +74,7 @@ final class FileFaultRun {
         let order = cluster.nodes.shuffled(using: &world.random)
         let (victim, lagging, whole) = (order[0], order[1], order[2])
         write(20)
-        // Nothing of the next records reaches this one.
+        // The lagging node misses the next records.
         cluster.isolated = [lagging.member.id]
         write(10)
         let isSealed = world.random.chance(0.7)
@@ -125,8 +125,7 @@ final class FileFaultRun {
         }
     }
 
-    /// What is refused gets its files back, and nothing else: all other groups have gone on meanwhile, and acknowledged
-    /// what no backup has.
+    /// Restores only the files of refused groups. The other groups have since acknowledged writes that no backup has.
     private func refuseOrGoOn(_ node: SimulatedNode, _ image: DiskImage) throws {
         guard let refusal = node.refusal else { return }
         history.append("refused: \(refusal)")
@@ -147,7 +146,7 @@ final class FileFaultRun {
         try node.start()
     }
 
-    /// The next records are for a partition that is led, or else hardly any would be stored.
+    /// Waits for the partition's leader. Without one, few of the next records would be stored.
     private func waitForLeader() {
         let begun = world.now
         let isLed = world.run(for: 5_000_000_000) {

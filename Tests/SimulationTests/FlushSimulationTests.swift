@@ -1,5 +1,5 @@
-// Topics whose records reach the disks after they were acknowledged. One machine that loses power must not make a
-// majority forget anything; when all lose it together, nobody may pretend that nothing is missing.
+// Topics that acknowledge records before they are synced. A power loss on one machine must lose no record. A power loss
+// on all machines must be reported as possible data loss.
 import Broker
 import Cluster
 import Raft
@@ -44,7 +44,7 @@ import Testing
             }
         }
 
-        /// All replicas have the same, and a leader.
+        /// Waits for a leader and gives the replicas time to catch up. Returns whether a leader was elected.
         func settle() -> Bool {
             let isLed = world.run(for: 20 * second, until: { self.leader != nil })
             world.run(for: 5 * second)
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    /// The others have what it forgot. It must not vote for somebody who lacks it as well.
+    /// The others have the records that the node lost. It must not vote for a candidate that lacks them too.
     @Test(arguments: 0..<3 as Range<UInt64>)
     func oneMachineAfterTheOtherMayLosePower(seed: UInt64) throws {
         let run = try Run(seed: seed, replicas: 3, flush: seed.isMultiple(of: 2) ? "os" : "interval")
@@ -87,7 +87,7 @@ import Testing
         try run.oracle.check(run.cluster, seed: 7)
     }
 
-    /// Nobody knows what is missing: an operator says that it goes on.
+    /// No node knows which records are missing, so an operator must accept the loss.
     @Test func whenAllLosePowerSomebodyHasToAcceptTheLoss() throws {
         let run = try Run(seed: 8, replicas: 3, flush: "os")
         run.produce(60)

@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    /// More groups than are on their way at the same time.
+    /// The node leads more groups than it may transfer at once.
     @Test func aLeaderOfManyGroupsHandsAllOfThemOver() throws {
         let cluster = try SimulatedCluster(seed: 3)
         let world = cluster.world

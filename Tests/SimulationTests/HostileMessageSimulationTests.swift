@@ -1,4 +1,4 @@
-// What a peer says must never stop a node, though its checksums hold: the node drops it, and the cluster goes on.
+// An invalid peer message with valid checksums must never stop a node. The node drops it, and the cluster continues.
 import Base
 import KeyValue
 import Raft
@@ -15,7 +15,7 @@ import Testing
         let value = Mutex(0)
     }
 
-    /// Has a follower receive messages, as of its leader, and looks at what comes of it.
+    /// Delivers messages to a follower as if from its leader, then checks that the cluster still works.
     private func deliver(
         seed: UInt64, _ make: (_ leader: NodeID, _ follower: SimulatedNode, _ status: GroupStatus) throws -> [[UInt8]],
         after: (_ follower: SimulatedNode) throws -> Void = { _ in }
@@ -39,7 +39,7 @@ import Testing
         #expect(world.run(for: 5_000_000_000, until: { written.value.withLock { $0 } == 1 && cluster.hasConverged }))
     }
 
-    /// The same with one message about the key-value group.
+    /// Delivers one message for the key-value group.
     private func deliver(
         seed: UInt64, _ make: (_ message: inout Message, _ frames: inout FrameBatch, _ status: GroupStatus) -> Void
     ) throws {
@@ -57,7 +57,7 @@ import Testing
             })
     }
 
-    /// The core asks its host for the snapshot that it was just told of; the host had none and trapped.
+    /// Regression: the core asked its host for the announced snapshot. The host had none and trapped.
     @Test(arguments: [UInt64(1), 2, 3])
     func aSnapshotToldByAPeerIsNoSnapshot(seed: UInt64) throws {
         try deliver(seed: seed) { message, _, status in
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    /// The log refused them on the writer's thread, and the node took that for a failed disk.
+    /// Regression: the log refused these frames on the writer thread, and the node mistook that for a disk failure.
     @Test(arguments: [UInt64(1), 2, 3])
     func framesAtOffsetsThatAreNotDueAreDropped(seed: UInt64) throws {
         try deliver(seed: seed) { message, frames, status in
@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    /// Whoever forwards says how many commands it forwards; answers went by that number, to other clients' commands.
+    /// Regression: the leader trusted a forwarder's operation count, so answers went to other clients' commands.
     @Test(arguments: [UInt64(1), 2])
     func whatAForwarderCountsDoesNotMoveOthersAnswers(seed: UInt64) throws {
         let cluster = try SimulatedCluster(seed: seed)

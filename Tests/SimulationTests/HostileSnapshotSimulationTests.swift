@@ -1,5 +1,5 @@
-// A snapshot whose files are those that were announced, checksums and all, and that no store can be made of. The member
-// must find out before its own state is gone: it refuses the files, says so, and goes on.
+// A snapshot's files match its manifest and checksums but don't form a valid store. The member must detect that before
+// it discards its own state. It refuses the files, reports that, and continues.
 import Base
 import FileIO
 import Raft
@@ -14,13 +14,13 @@ import Testing
 
 @Suite struct HostileSnapshotSimulationTests {
     enum Content: String, CaseIterable, Sendable {
-        /// A file of the right name that holds nothing of a store.
+        /// A file with the right name and arbitrary content.
         case noStore
         /// No files at all.
         case empty
         /// A whole store that ends at another entry than the snapshot.
         case otherPosition
-        /// A store of which one byte of the data is another.
+        /// A store with one changed byte of data.
         case damagedData
         /// A whole store whose client sessions can't be read.
         case damagedSessions
@@ -63,14 +63,14 @@ import Testing
         #expect(!left.contains { $0.hasSuffix(".incoming") || $0.hasPrefix("checkpoint") }, "seed \(seed): \(left)")
         write(3)
         #expect(world.run(for: 5_000_000_000, until: { written.value.withLock { $0 } == 2 && cluster.hasConverged }))
-        // As a crash finds it.
+        // The old state also survives a crash.
         follower.crash()
         try follower.start()
         #expect(world.run(for: 5_000_000_000, until: { cluster.hasConverged }), "seed \(seed)")
         #expect(try follower.node?.store?.get([1]) == [2], "seed \(seed)")
     }
 
-    /// All of a transfer, in the name of the leader.
+    /// Sends a complete snapshot transfer as if from the leader.
     private func send(
         _ files: Files, at point: SnapshotPoint, from leader: SimulatedNode, to follower: SimulatedNode,
         in cluster: SimulatedCluster
@@ -130,7 +130,7 @@ import Testing
     }
 }
 
-/// Has the file that says so end at the last sequences.
+/// If the file records the store's last sequence number, sets that number just below the maximum.
 private func useUp(_ file: inout (name: String, bytes: [UInt8])) throws {
     if file.name == HashLogCheckpoint.name {
         var checkpoint = try HashLogCheckpoint.decode(file.bytes, path: file.name)

@@ -1,5 +1,5 @@
-// What a node watches for all its groups: idle groups sleep and wake when their leader's node dies or falls silent, a
-// leader with a stuck disk goes, and a process that stood still knows it.
+// Failure detection for all groups of a node: idle groups sleep and wake when their leader's node dies or falls silent,
+// a leader with a stuck disk steps down, and a process detects that it was paused.
 import Broker
 import Cluster
 import KeyValue
@@ -44,7 +44,7 @@ import Testing
         let cluster = try sleepingCluster(seed: seed)
         let before = cluster.bytesSent
         cluster.world.run(for: 2 * Self.second)
-        // Twenty beats a second from each of three nodes to two others, and a question a second with its answer.
+        // Each of three nodes sends each of two peers 20 heartbeats and one echo request per second, plus answers.
         let (heartbeats, echoes) = (2 * 21 * 6 * 5, 3 * 6 * 2 * 80)
         #expect(cluster.bytesSent - before <= heartbeats + echoes, "seed \(seed): idle groups talk")
         let done = Mutex(false)
@@ -95,7 +95,7 @@ import Testing
         #expect(cluster.world.run(for: 20 * Self.second, until: { cluster.hasConverged }), "seed \(seed)")
     }
 
-    /// Issue 15, 7.2: the store of a leader stood still, its health was ok, and it went on leading.
+    /// Regression (issue 15, 7.2): a leader whose store had stalled reported good health and kept leading.
     @Test(arguments: [UInt64(12), 13])
     func aLeaderWhoseMaintenanceStandsStillSaysSoAndIsReplaced(seed: UInt64) throws {
         let cluster = try SimulatedCluster(seed: seed)
@@ -152,7 +152,7 @@ import Testing
         let before = counters.leaseReads.load(ordering: .relaxed)
         #expect(read(leader, .lease, in: cluster) == true)
         #expect(counters.leaseReads.load(ordering: .relaxed) == before + 1, "the lease did not serve")
-        // It comes back from a pause into a cluster with another leader: nothing may be answered by the old lease.
+        // Another leader is elected during the pause. The old lease must not serve a read afterwards.
         leader.pausedUntil = cluster.world.now + Self.second
         cluster.world.run(for: Self.second - 1)
         let served = counters.leaseReads.load(ordering: .relaxed)

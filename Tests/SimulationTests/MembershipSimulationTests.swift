@@ -18,7 +18,7 @@ import Testing
         static func value(_ number: Int) -> [UInt8] { Array("value-\(number)".utf8) }
     }
 
-    /// One run: a cluster, its writers, and what is declared of its members.
+    /// One run: a cluster, its writers, and its desired membership.
     private final class Churn {
         let seed: UInt64
         let cluster: SimulatedCluster
@@ -83,7 +83,7 @@ import Testing
             for node in cluster.nodes where !node.isUp && !node.hasDeparted { try? node.start() }
         }
 
-        /// True when every member's groups are as declared, and the topic's partition is where it should be.
+        /// Whether every member's groups have the desired membership, and the topic's partition is on its target nodes.
         var isSettled: Bool {
             guard let leader = cluster.leader?.node else { return false }
             let wanted = leader.host.members.current
@@ -206,7 +206,7 @@ import Testing
         try churn.check()
     }
 
-    /// What a node's record says of where a member is reached.
+    /// The address of `member` in the membership that `node` holds.
     private func recorded(_ member: SimulatedNode, by node: SimulatedNode) -> String? {
         node.node?.host.members.current.member(member.member.id)?.member.address
     }

@@ -1,6 +1,5 @@
-// An idempotent producer of a simulated run: it sends one batch until somebody says that it is stored, to any node, now
-// and then twice at once, and again long after. Whatever happens, each batch must be in the log once, where every
-// answer says it is.
+// An idempotent producer for simulations. It resends a batch to any node until it is acknowledged, sometimes twice at
+// once or again much later. Each batch must be in the log once, at the offset that every answer gave.
 import Broker
 import Cluster
 import Records
@@ -15,7 +14,7 @@ final class NumberedProducer: Sendable {
     }
     private struct State {
         var next = Batch(sequence: 0, count: 1)
-        /// Where the batches are that are stored.
+        /// The offsets of the stored batches.
         var offsets: [(batch: Batch, offset: UInt64)] = []
         var contradictions: [String] = []
     }
@@ -24,11 +23,11 @@ final class NumberedProducer: Sendable {
 
     init(id: Int64) { self.id = id }
 
-    /// What is stored, in order.
+    /// The stored batches, in order.
     var stored: [(batch: Batch, offset: UInt64)] { state.withLock { $0.offsets } }
     var contradictions: [String] { state.withLock { $0.contradictions } }
 
-    /// Sends what is due, or one of the last batches again.
+    /// Sends the next batch, or repeats a recent one.
     func send(to node: Node, isRepetition: Bool = false) {
         let batch = state.withLock { state in
             isRepetition ? state.offsets.suffix(5).first?.batch ?? state.next : state.next
@@ -64,7 +63,7 @@ final class NumberedProducer: Sendable {
     }
 
     /// Compares with the log of the partition.
-    /// - Parameter values: of all records, by offset, from `first` on.
+    /// - Parameter values: the values of all records, starting at offset `first`.
     func check(_ values: [String], from first: UInt64, _ comment: Comment) {
         #expect(contradictions == [], comment)
         let missing = stored.filter { batch, offset in

@@ -1,5 +1,5 @@
-// Whole nodes with a group in trouble: the trouble stays the group's. A topic's partition that can't be opened on a
-// node is out of service there, with a reason, while the node serves everything else, also after a restart.
+// One group's failure does not affect the others. A partition that can't be opened on a node is out of service there,
+// with a reason. The node serves everything else, also after a restart.
 import Broker
 import Cluster
 import FileIO
@@ -62,7 +62,7 @@ import Testing
         try create("t", 3, on: cluster)
         world.run(for: Self.second)
         node.crash()
-        // Neither slot of term and vote holds.
+        // Damage both slots of the term and vote.
         let path = try #require(
             try node.fileSystem.list("data/node/raft").map { "data/node/raft/" + $0 }.first {
                 $0.hasSuffix(".state") && ($0.contains("t-1") || $0.contains("17"))

@@ -26,7 +26,7 @@ final class PlacementRun {
         oracle.create(in: cluster)
     }
 
-    /// Runs with producers until `done`, or for so long.
+    /// Runs with producers for `duration`, or until `done`.
     @discardableResult
     func produce(for duration: UInt64, until done: () -> Bool = { false }) -> Bool {
         let end = world.now + duration
@@ -75,11 +75,11 @@ final class PlacementRun {
         #expect(wasTaken, "seed \(seed): \(command) was never taken")
     }
 
-    /// What a node's disk holds of partitions.
+    /// The partition folders on a node's disk.
     func folders(of node: SimulatedNode) throws -> [String] {
         try node.fileSystem.list("data").filter { $0 != "node" }.sorted()
     }
 
-    /// How far the fullest node is from the emptiest.
+    /// The difference between the largest and the smallest count.
     static func spread(_ counts: [Int]) -> Int { (counts.max() ?? 0) - (counts.min() ?? 0) }
 }

@@ -12,7 +12,7 @@ private let partitions =
 struct PlacementScaleSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
-    /// Produces until `done`, which takes its time at this size and is therefore asked once a second.
+    /// Produces until `done`. That check is slow at this size, so it runs once per simulated second.
     private static func produce(_ run: PlacementRun, seconds: Int, until done: () -> Bool) -> Bool {
         for _ in 0..<seconds {
             if done() { return true }

@@ -57,7 +57,7 @@ import Testing
         func isApart() -> Bool {
             run.isSettled && run.topic?.partitions.allSatisfy { Set($0.replicas.map { racks[$0] }).count == 3 } == true
         }
-        // The last ones may not have said it yet.
+        // The last nodes may not have reported their racks yet.
         for _ in 0..<6 where !isApart() {
             run.cluster.leader?.node?.broker.balance(isDryRun: false) { _ in }
             run.produce(for: 10 * Self.second, until: isApart)
@@ -67,7 +67,7 @@ import Testing
         try run.oracle.check(run.cluster, seed: 50)
     }
 
-    /// Replicas go back and forth while nodes crash: one that comes back has forgotten what it promised.
+    /// Replicas move back and forth while nodes crash. A replica that returns to a node has lost its earlier state.
     @Test(arguments: (0..<10).map { UInt64($0) })
     func replicasMoveWhileNodesCrash(seed: UInt64) throws {
         let run = try PlacementRun(seed: 100 + seed, nodes: 4, partitions: 3)

@@ -1,5 +1,5 @@
-// Idempotent producers against crashes, restarts and changes of the leader, and against a log that was cut while a
-// member was away: no batch may be there twice or be missing, and whoever leads next must know what was written before.
+// Idempotent producers under crashes, restarts, leader changes, and log truncation while a member is down. No batch may
+// be duplicated or lost, and each new leader must know the producers' state.
 import Base
 import Broker
 import Cluster
@@ -34,7 +34,7 @@ import Testing
             return topics.partition(group)
         }
 
-        /// Of the first record that the node's log holds.
+        /// The offset of the first record in the node's log.
         func firstOffset(on node: SimulatedNode) -> UInt64 {
             partition(on: node).flatMap { node.node?.host.log(of: $0.group)?.firstOffset } ?? 0
         }
@@ -138,7 +138,7 @@ import Testing
         run.cluster.isolated = []
         if !away.isUp { try away.start() }
         if seed % 3 == 0 {
-            // In the middle of it, perhaps.
+            // Crash, possibly during the snapshot transfer.
             run.world.run(for: UInt64.random(in: 1_000_000...400_000_000, using: &run.world.random))
             away.crash()
             try away.start()
@@ -146,7 +146,7 @@ import Testing
         let hasCome = run.world.run(for: 20 * Self.second, until: { run.hasConverged })
         #expect(hasCome, "seed \(seed): \(away.refusal ?? "no convergence")")
         #expect(run.firstOffset(on: away) > 0, "seed \(seed): no snapshot came")
-        // Whoever leads but for the one that was away is isolated, until that one does.
+        // Isolate each leader in turn until the returned node leads.
         for _ in 0..<20 where run.leader !== away {
             run.cluster.isolated = run.leader.map { [$0.member.id] } ?? []
             run.world.run(for: Self.second)

@@ -1,6 +1,5 @@
-// A node that has just started does not know what it does not know: it says "not ready" until it has applied the
-// controller's log up to something confirmed, and never that a topic which exists does not. And whoever produces right
-// after a topic was created waits for its leader instead of being refused.
+// A starting node answers "not ready" until it has applied the controller's log up to a confirmed index. It never
+// reports an existing topic as unknown. A produce right after a topic's creation waits for the leader.
 import Broker
 import Cluster
 import Records
@@ -90,7 +89,7 @@ import Testing
         }
         #expect(try named.value?.get().topics.map(\.name) == ["events"], "seed \(seed)")
         #expect(try all.value?.get().topics.map(\.name) == ["events"], "seed \(seed)")
-        // One that does not exist is unknown once that is certain.
+        // A missing topic is reported as unknown once the node is certain.
         guard case .invalid(.unknownTopic, _)? = missing.error else {
             Issue.record("seed \(seed): \(String(describing: missing.value))")
             return
@@ -114,7 +113,7 @@ import Testing
         #expect(
             produced.isUnavailable && missing.isUnavailable && fetched.isUnavailable && all.isUnavailable,
             "seed \(seed)")
-        // The others are back: what is not answered yet, and what comes now, is right.
+        // With the other nodes back, requests get definite answers.
         try cluster.heal()
         cluster.world.run(for: 3_000_000_000)
         let later = produce("missing", on: node)

@@ -95,7 +95,7 @@ import Testing
         #expect(try keys() == [6])
     }
 
-    /// The log begins behind what the lost store had: what it holds is not lost.
+    /// The log starts after the entries that the lost store held. Its own entries must survive the repair.
     @Test(arguments: StorageEngineKind.allCases)
     func withoutItsStoreItGoesOnFromItsLog(engine: StorageEngineKind) throws {
         let disk = SimulatedFileSystem(seed: 3)
@@ -121,7 +121,7 @@ import Testing
         #expect(state.term == 4 && state.floor.index == 102)
     }
 
-    /// An operator's order throws nothing away.
+    /// A repair never deletes data.
     @Test func aFourthDamagedCopyIsNotThrownAway() throws {
         try stopWithBoth()
         let folder = "data/node/keyvalue/log"

@@ -1,5 +1,5 @@
-// Old records go while nodes crash, stay away and fill their disks: all replicas must begin with the same record,
-// readers must be told where that is, and nothing may go that the topic keeps.
+// Retention removes old records while nodes crash, stay down and fill their disks. All replicas must have the same
+// start offset, readers must be told that offset, and no retained record may be removed.
 import Base
 import Broker
 import Cluster
@@ -101,7 +101,7 @@ import Testing
         run.produce(for: 2 * Self.second)
         let away = try #require(run.cluster.nodes.first { $0 !== run.leader })
         away.crash()
-        // Longer than anything is kept.
+        // Longer than the retention time.
         run.produce(for: 16 * Self.second)
         if run.world.random.chance(0.5), let leader = run.leader {
             leader.crash()
@@ -156,7 +156,7 @@ import Testing
         #expect(isEqual, "seed \(seed): \(run.ranges), not from \(first)")
     }
 
-    /// Copied into the topic from elsewhere, or sent by a producer whose clock is wrong.
+    /// An old timestamp can come from a copied record, or from a producer whose clock is wrong.
     @Test func anOldRecordTakesNoYoungOneWithIt() throws {
         let run = try Run(seed: 4, settings: ["retention.ms": "30000"])
         run.world.run(for: 31 * Self.second)
@@ -187,7 +187,7 @@ import Testing
             }
             #expect(Set(run.ranges) == [0...end], "it removes nothing itself")
         } else {
-            // In one step or in two: it may have been closed once before the last records came.
+            // This may take two steps, because the segment may have been closed before the last records came.
             let areRemoved = run.world.run(
                 for: 30 * Self.second,
                 until: { Set(run.ranges) == [end...end] && run.cluster.nodes.allSatisfy { run.isCut(on: $0) } })
@@ -212,8 +212,7 @@ import Testing
         #expect(run.cluster.nodes.allSatisfy { $0.refusal == nil }, "seed \(seed): a node or group has ended")
     }
 
-    /// Something else takes the disk but for some bytes. The node wants 500 kB for itself, and half of that as a
-    /// follower.
+    /// Fills the disk with another file, leaving `rest` bytes. The node reserves 500 kB, or half of that as a follower.
     private func fill(_ node: SimulatedNode, leaving rest: Int = 900_000) throws {
         node.fileSystem.capacityBytes = 10_000_000
         let free = try #require(try node.fileSystem.space(at: "")).freeBytes
@@ -221,7 +220,7 @@ import Testing
         try node.fileSystem.open("other", .create).write(bytes: other, at: 0)
     }
 
-    /// What a follower lacks room for is no reason to wait for it, to flood it, or to lose its vote.
+    /// A follower with a full disk keeps its vote. The leader neither waits for it nor floods it.
     @Test(arguments: 0..<4 as Range<UInt64>)
     func aFollowerWithoutRoomStaysInTheGroup(seed: UInt64) throws {
         let run = try Run(seed: seed, settings: [:])
@@ -236,7 +235,7 @@ import Testing
         run.produce(for: 6 * Self.second)
         let more = run.answers.acknowledged.withLock { $0.count } - stored
         #expect(more >= 290, "seed \(seed): \(more) of 300, \(run.answers.refusals.withLock { $0 })")
-        // To the other follower, with what heartbeats take.
+        // The bound allows for the records sent to the other follower, plus heartbeats.
         #expect(cluster.bytesSent - sent < 2 * 300 * 6_000, "seed \(seed): \(cluster.bytesSent - sent) bytes")
         let end = try #require(run.partition(on: follower)).highWatermark
         #expect(end > 0 && end < UInt64(stored), "seed \(seed): it has \(end) of \(stored)")
@@ -284,7 +283,7 @@ import Testing
         #expect(run.cluster.nodes.allSatisfy { $0.refusal == nil }, "seed \(seed): a node or group has ended")
     }
 
-    /// The others went on without it. Once one of them is gone, nothing is removed or read before it has what it lacks.
+    /// The others continued without the follower. Once one of them dies, removals and reads need it to catch up.
     @Test(arguments: 0..<4 as Range<UInt64>)
     func aFollowerWithoutRoomTakesWhatItsGroupNeeds(seed: UInt64) throws {
         let run = try Run(seed: seed, settings: [:])
@@ -305,7 +304,7 @@ import Testing
         #expect(follower.refusal == nil, "seed \(seed): the node has ended")
     }
 
-    /// They stand behind entries that it has no room for, and it must not ask for those again with each of them.
+    /// Removals follow entries that the follower has no room for. It must not request those again for each removal.
     @Test(arguments: 0..<3 as Range<UInt64>)
     func removalsDoNotFloodAFollowerWithoutRoom(seed: UInt64) throws {
         let run = try Run(seed: seed, settings: [:])

@@ -15,7 +15,7 @@ import StrataNode
 import Synchronization
 import Testing
 
-/// Work that a node would do on its own threads, queued until the world runs it.
+/// Queues the tasks that a node would run on its own threads, until the world runs them.
 final class SimulatedExecutor: BlockingExecutor {
     private let queue = Mutex<[@Sendable () -> Void]>([])
 
@@ -42,7 +42,7 @@ final class ReportBox: Sendable {
     func removeAll() { content.withLock { $0.removeAll() } }
 }
 
-/// Set by whoever posts to a sleeping host.
+/// Set when an event is posted to a sleeping host.
 final class WakeFlag: Sendable {
     private let flag = Atomic<Bool>(false)
     func set() { flag.store(true, ordering: .relaxed) }
@@ -54,26 +54,26 @@ final class WorldClock: Sendable {
 }
 
 final class SimulatedNode: HostEnvironment {
-    /// The address may be another one after a restart; the rest is the node.
+    /// The node's identity. Only the address may change at a restart.
     var member: Member
     let fileSystem: SimulatedFileSystem
     unowned let cluster: SimulatedCluster
-    /// Where it says that it stands, from its next start on.
+    /// The rack that the node reports from its next start on.
     var rack: String?
-    /// What a handshake told it.
+    /// The cluster as a handshake would have described it.
     let formed: FormedCluster
     private(set) var node: Node?
-    /// It was removed and knows it.
+    /// Whether the node has learned of its removal.
     private(set) var hasDeparted = false
     private var inbox: HostInbox?
     private(set) var executor = SimulatedExecutor()
-    /// Counts starts; what an earlier start left in flight is void.
+    /// Increases at each start, stop and crash. Events scheduled in an earlier epoch are ignored.
     private(set) var epoch = 0
     private var storageQueue: [StorageRequest] = []
-    /// Works that the log writer has taken and not done.
+    /// Storage requests that the log writer has started but not finished.
     private var storageUnderWay: [StorageRequest] = []
     private var storageBusy = false
-    /// As `node.json` says: a registry of groups was made in this folder.
+    /// Stands in for the flag in `node.json` that says this folder has a registry of groups.
     private(set) var hasRun = false
     /// What the node reported, by kind.
     let reports = ReportBox()
@@ -82,16 +82,16 @@ final class SimulatedNode: HostEnvironment {
     private var chunksBusy = 0
     private var snapshotBusy = false
     private var wakeFlag = WakeFlag()
-    /// When consumer groups are looked after next.
+    /// The time of the next poll of consumer groups and log maintenance.
     private var nextPoll: UInt64 = 0
     private static let pollInterval: UInt64 = 50_000_000
-    /// The process stands still, or its log's disk does, until then.
+    /// The times until which the process is paused and its log's disk is stalled.
     var pausedUntil: UInt64 = 0
     var diskStalledUntil: UInt64 = 0
-    /// The store's background work stands still since then, and writers wait for it.
+    /// The time since which the store's maintenance has been stalled, blocking writers.
     var maintenanceStuck: UInt64?
     private var storageSince: UInt64?
-    /// The world's time, for threads beside the host's.
+    /// The world's time, for code outside the host's thread.
     private let clock = WorldClock()
     /// Counts scheduled turns; only the newest one is run.
     private var schedule = 0
@@ -141,7 +141,7 @@ final class SimulatedNode: HostEnvironment {
             environment: self, blocking: executor, clock: { [clock] in clock.now.load(ordering: .relaxed) })
         hasRun = true
         node?.host.departed = { [unowned self] in hasDeparted = true }
-        // What the handshakes of both directions tell.
+        // Exchange feature levels, as the handshakes in both directions would.
         for other in cluster.nodes where other !== self {
             let (own, others) = (member.id, other.member.id)
             node?.host.noteSupport(of: others, level: FeatureLevel.supported)
@@ -150,7 +150,7 @@ final class SimulatedNode: HostEnvironment {
         scheduleTurn(after: 0)
     }
 
-    /// Power is gone: memory and unsynced sectors with it.
+    /// Simulates a power loss, which loses memory and unsynced sectors.
     func crash() {
         guard isUp else { return }
         node?.host.close()
@@ -161,7 +161,7 @@ final class SimulatedNode: HostEnvironment {
         epoch += 1
         fileSystem.crash()
         for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .control) }
-        // The bulk lane's connection ends behind what is still under way on it.
+        // The bulk lane disconnects after its messages in flight have arrived.
         let epoch = epoch
         cluster.world.after(cluster.delayMax) { [weak self] in
             guard let self, epoch == self.epoch else { return }
@@ -169,7 +169,7 @@ final class SimulatedNode: HostEnvironment {
         }
     }
 
-    /// SIGTERM: what was handed to the log writer is done, the logs are sealed, and nothing of the page cache is lost.
+    /// Simulates SIGTERM: finishes the queued storage requests, seals the logs, and keeps the page cache.
     func stop() {
         guard let node else { return }
         node.host.sealLogs()
@@ -184,7 +184,7 @@ final class SimulatedNode: HostEnvironment {
         for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .control) }
     }
 
-    /// The replica that this node said it refuses since it was started, or why the whole node stopped.
+    /// Why the whole node failed, or else why its first unavailable replica is out of service.
     var refusal: String? { node?.host.failure ?? node?.statuses.outages.first?.reason }
 
     func post(_ event: HostEvent, lane: PeerLane) {
@@ -212,7 +212,7 @@ final class SimulatedNode: HostEnvironment {
         clock.now.store(cluster.world.now, ordering: .relaxed)
         let calls = fileSystem.counters
         let due = node.host.poll(now: cluster.world.now)
-        // Asked in each of millions of turns, where the macro would take most of the time.
+        // This runs in millions of turns, where `#expect` would take most of the time.
         if fileSystem.counters != calls { Issue.record("the host's thread must never touch the disk") }
         for work in executor.takeAll() { work() }
         if cluster.world.random.chance(0.02) { _ = try? node.store?.performMaintenance() }
@@ -231,7 +231,7 @@ final class SimulatedNode: HostEnvironment {
         runStorage(epoch)
     }
 
-    /// As the server's log writers: everything queued is one turn, with one time for all of it.
+    /// Runs all queued requests in one turn with one delay, as the server's log writers do.
     private func runStorage(_ epoch: Int) {
         guard epoch == self.epoch, !storageBusy, !storageQueue.isEmpty else { return }
         storageBusy = true
@@ -251,7 +251,7 @@ final class SimulatedNode: HostEnvironment {
         }
     }
 
-    /// As a log writer whose disk takes no batches: a receipt for each group as soon as its share is done.
+    /// Simulates a disk without batching: each group gets its receipt as soon as its own requests are done.
     private func runOneByOne(_ runs: [StorageTurn.Run], _ epoch: Int) {
         guard let run = runs.first else {
             storageUnderWay = []
@@ -284,7 +284,7 @@ final class SimulatedNode: HostEnvironment {
 
     func maintenanceStuckSince() -> UInt64? { maintenanceStuck }
 
-    /// A worker takes its time now and then, while the host goes on.
+    /// Applies after a random and sometimes long delay, while the host continues.
     func submit(_ task: ApplyTask) {
         let epoch = epoch
         let delayMax: UInt64 = cluster.world.random.chance(0.1) ? 2_000_000 : 100_000
@@ -317,7 +317,7 @@ final class SimulatedNode: HostEnvironment {
         }
     }
 
-    /// As on a node's threads: several are under way, and a later one may be done first.
+    /// Runs several chunk tasks at once, as a node's threads do. They may finish out of order.
     private func runChunks(_ epoch: Int) {
         guard epoch == self.epoch, chunksBusy < SnapshotTask.independentMax, !chunkQueue.isEmpty else { return }
         chunksBusy += 1
@@ -357,16 +357,15 @@ final class SimulatedCluster {
     var lossProbability = 0.0
     var delayMin: UInt64 = 50_000
     var delayMax: UInt64 = 2_000_000
-    /// As over TCP: what was sent later arrives later, and what is lost is sent again after this time; 0: it stays
+    /// If positive, links behave like TCP: they keep order and resend a lost message after this delay. With 0 it stays
     /// lost.
     var resendDelay: UInt64 = 0
     private var arrivals: [String: UInt64] = [:]
     var syncDelayMax: UInt64 = 3_000_000
-    /// What each durable write takes, one after another; 0: all that are queued together take the time of one.
+    /// The duration of each durable write, run one after another. With 0, all queued writes share one sync.
     var syncTime: UInt64 = 0
-    /// Nodes that nobody hears and that hear nobody.
+    /// Nodes that can neither send nor receive.
     var isolated: [NodeID] = []
-    /// Everything that was sent so far.
     private(set) var bytesSent = 0
 
     let leaseReads: Bool
@@ -419,7 +418,7 @@ final class SimulatedCluster {
         guard !isolated.contains(from), !isolated.contains(to), !isLost || resendDelay > 0 else { return }
         guard let target = nodes.first(where: { $0.member.id == to }) else { return }
         let epoch = target.epoch
-        // As one of the transports receives chunks of files, and the other doesn't.
+        // One transport delivers snapshot chunks as `ReceivedChunk`, the other as plain batches.
         let chunk = lane == .snapshot && world.random.chance(0.5) ? ReceivedChunk(batch: messages, from: chunks) : nil
         var delay = UInt64.random(in: delayMin...delayMax, using: &world.random)
         if resendDelay > 0 {
@@ -442,7 +441,7 @@ final class SimulatedCluster {
         nodes.first { $0.isUp && $0.node?.statuses.status(of: .keyValue)?.role == .leader }
     }
 
-    /// Nothing is wrong any more and every node is up.
+    /// Ends isolation and message loss, and starts every node that is down.
     func heal() throws {
         isolated = []
         lossProbability = 0

@@ -1,6 +1,5 @@
-// A member of a consumer group in a simulated run, with the rules that every client keeps: it reads nothing once its
-// session may be over, and it says what it has given up before anybody else may have it. The ledger knows what all of
-// them know, and is told whenever a partition is taken.
+// A simulated member of a consumer group. Like every client, it stops reading when its session may have expired, and it
+// reports released partitions before others get them. A shared ledger records commits and violations.
 import Cluster
 import ConsumerGroups
 import GroupService
@@ -8,7 +7,7 @@ import StrataNode
 import Synchronization
 import Testing
 
-/// What all consumers of a run did, for the judge.
+/// The acknowledged commits and the violations of all consumers in a run.
 final class GroupLedger: Sendable {
     /// Highest offset of each partition whose commit was acknowledged.
     private let committed = Mutex<[TopicPartition: UInt64]>([:])
@@ -30,20 +29,20 @@ final class SimulatedConsumer: Sendable {
         var epoch: Int32 = 0
         /// With the offset of the next record to read; nil until the committed one is known.
         var owned: [TopicPartition: UInt64?] = [:]
-        /// On the world's clock, in nanoseconds: until then nobody else has what it owns.
+        /// Until this time (nanoseconds on the world's clock), no other member owns this one's partitions.
         var sessionEnd: UInt64 = 0
         var nextHeartbeat: UInt64 = 0
         var isAsking = false
         var isCommitting = false
         var isDead = false
-        /// Ignores everything for so long, and wakes up as if nothing had happened.
+        /// The consumer does nothing until this time, then resumes unaware of the pause.
         var pausedUntil: UInt64 = 0
         var target = 0
     }
 
     static let group = "billing"
     static let sessionTimeoutMs: UInt32 = 2_000
-    /// A tenth is left for clocks and their milliseconds.
+    /// In nanoseconds, with a margin of 10% for clock error and rounding.
     private static let session: UInt64 = UInt64(sessionTimeoutMs) * 900_000
     private static let heartbeatInterval: UInt64 = 400_000_000
 
@@ -56,7 +55,7 @@ final class SimulatedConsumer: Sendable {
         self.ledger = ledger
     }
 
-    /// What it reads at this moment.
+    /// The partitions that the consumer may read at `now`.
     func owned(at now: UInt64) -> Set<TopicPartition> {
         state.withLock { $0.isDead || now >= $0.sessionEnd ? [] : Set($0.owned.keys) }
     }
@@ -66,8 +65,8 @@ final class SimulatedConsumer: Sendable {
 
     func pause(until time: UInt64) { state.withLock { $0.pausedUntil = time } }
 
-    /// One step of its life.
-    /// - Parameter others: everybody else in the group, dead ones included.
+    /// Reads, commits and sends a heartbeat, each if it is due.
+    /// - Parameter others: all members of the group, including dead ones.
     func step(in cluster: SimulatedCluster, _ others: [SimulatedConsumer]) {
         let now = cluster.world.now
         let (heartbeat, commit) = state.withLock { state -> (GroupHeartbeat?, [NamedOffset]) in
@@ -132,7 +131,7 @@ final class SimulatedConsumer: Sendable {
         }
     }
 
-    /// Learns where to go on with partitions that it has just taken.
+    /// Fetches the committed offsets of newly assigned partitions.
     private func fetchOffsets(from groups: ReplicatedGroups) {
         let missing = state.withLock { state in state.owned.filter { $0.value == nil }.map(\.key) }
         guard !missing.isEmpty else { return }
@@ -184,7 +183,7 @@ extension SimulatedConsumer.State {
         }
     }
 
-    /// Takes over what the coordinator says; answers which partitions are new.
+    /// Adopts the coordinator's assignment and returns the new partitions.
     fileprivate mutating func take(
         _ answer: HeartbeatAnswer, sent: UInt64, session: UInt64, now: UInt64
     ) -> Set<TopicPartition> {

@@ -17,7 +17,7 @@ final class SimulatedWorld {
     var random: SeededRandom
     /// Hash over what happened, to compare two runs of one seed.
     private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-    /// Runs after every event: whoever was woken by it gets scheduled here.
+    /// Runs after every event, to schedule the hosts that the event woke.
     var afterEvent: () -> Void = {}
     private var heap: [Event] = []
     private var order: UInt64 = 0

@@ -1,6 +1,5 @@
-// Logs that are cut almost at once, so that whoever was away comes back by a snapshot: with crashes while files travel
-// and while they take the place of the old ones, over both engines. Nothing acknowledged may be missing afterwards, and
-// all replicas must hold the same.
+// Logs are truncated almost at once, so a returning node needs a snapshot. Nodes crash during its transfer and
+// installation, with both engines. No acknowledged write may be lost, and all replicas must end with the same state.
 import Base
 import Cluster
 import KeyValue
@@ -52,7 +51,7 @@ private final class WriteLog: Sendable {
     }
     private let state = Mutex(State())
 
-    /// Two writes of one key at once could be applied in either order: false while one is under way.
+    /// Returns false while the key has a write in flight, because concurrent writes may be applied in either order.
     func begin(_ key: String) -> Bool { state.withLock { $0.inFlight.insert(key).inserted } }
 
     func end(_ key: String, acknowledged value: String?) {

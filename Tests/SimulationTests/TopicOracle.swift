@@ -1,5 +1,5 @@
-// What the producers of a simulated run know: every acknowledged record by its place. After the run every holder of a
-// partition must have exactly these, at these offsets, and all holders the same log.
+// Records the partition and offset of every acknowledged record in a simulated run. Afterwards every replica must have
+// these records at these offsets, and all replicas of a partition the same log.
 import Broker
 import Cluster
 import Records
@@ -39,7 +39,7 @@ final class TopicOracle: Sendable {
         send(to: partition, through: node, in: cluster, again: partitions > 1)
     }
 
-    /// - Parameter again: once more, to the leader that the first node names.
+    /// - Parameter again: whether to follow a redirect to the leader once.
     private func send(to partition: UInt32, through node: Node, in cluster: SimulatedCluster, again: Bool) {
         let value = state.withLock { state in
             state.next += 1
@@ -67,7 +67,7 @@ final class TopicOracle: Sendable {
         send(to: partition, through: leader, in: cluster, again: false)
     }
 
-    /// - Parameter trail: what happened, for a failure's sake.
+    /// - Parameter trail: the run's history, shown on failure.
     func check(_ cluster: SimulatedCluster, seed: UInt64, trail: String = "") throws {
         let seed = trail.isEmpty ? "\(seed)" : trail
         let (acknowledged, refused) = state.withLock { ($0.acknowledged, $0.refused) }

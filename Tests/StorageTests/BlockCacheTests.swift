@@ -1,5 +1,5 @@
-// The block cache under several threads: what is pinned never changes, what is found is what was put in, and the budget
-// holds.
+// Tests the block cache, also from several threads: pinned blocks never change, lookups return the inserted bytes, and
+// the cache stays within its budget.
 import Base
 import Memory
 import SimulatedIO
@@ -9,7 +9,7 @@ import Testing
 @testable import Storage
 
 @Suite struct BlockCacheTests {
-    /// Memory whose every byte follows from its place, handed over to a cache or a pin.
+    /// Allocates a block filled with a byte derived from its table and offset. The cache or a pin takes ownership.
     private static func block(_ table: UInt64, _ offset: UInt64, size: Int) -> UnsafeRawBufferPointer {
         guard let start = try? MemoryAllocation.allocate(bytes: size, from: .arena) else {
             preconditionFailure("a test has memory for a block")
@@ -81,11 +81,11 @@ import Testing
         }
         for number in 0..<2000 as Range<UInt64> {
             _ = cache.insert(Self.block(1, number, size: 100), table: 1, offset: number)
-            // Used now and then, as a part of an index is.
+            // Touch the high-priority blocks occasionally, as reads do with index parts.
             if number % 8 == 0 { for high in 0..<10 as Range<UInt64> { _ = has(cache, 9, high) } }
         }
         #expect((0..<10).allSatisfy { has(cache, 9, $0) })
-        // Unused they go like all others.
+        // Unused high-priority blocks are evicted like all others.
         for number in 2000..<6000 as Range<UInt64> {
             _ = cache.insert(Self.block(1, number, size: 100), table: 1, offset: number)
         }
@@ -122,8 +122,8 @@ import Testing
 }
 
 @Suite struct MultiGetTests {
-    /// Many keys at once give what single reads give: with room for all blocks, for few and for none, also with keys of
-    /// memtables, deleted ones, absent ones and the same one twice.
+    /// `multiGet` matches single reads with a cache for all, few or no blocks. The keys include memtable keys, deleted
+    /// keys, absent keys and duplicates.
     @Test(arguments: [0, 6 << 10, 8 << 20]) func givesWhatSingleReadsGive(cacheBytes: Int) throws {
         for seed in 1...4 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
@@ -155,7 +155,7 @@ import Testing
         }
     }
 
-    /// A block that is damaged is an error of the read that needs it, and only of that.
+    /// A damaged block fails only the reads that need it.
     @Test func damageIsAnErrorOfTheKeyThatNeedsIt() throws {
         let system = SimulatedFileSystem(seed: 1)
         var options = LSMOptions()

@@ -1,4 +1,4 @@
-// Blocks, filters, separators and the hash: round trips of awkward keys, and a parser that holds against any bytes.
+// Tests blocks, filters, separators and the key hash. Awkward keys round-trip, and the parser survives any input.
 import Base
 import Testing
 
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    /// Keys or values of one size need no column of ends, whatever the size.
+    /// Keys or values that all have the same size need no column of end offsets.
     @Test(arguments: [(8, 0), (8, 100), (0, 9), (20, -1), (-1, 20), (-1, -1)])
     func evenSizesTakeOneNumber(keyBytes: Int, valueBytes: Int) throws {
         let entries: [Entry] = (0..<40).map { number in
@@ -87,7 +87,7 @@ import Testing
         }
     }
 
-    /// Bytes that passed no checksum: the parser refuses them or stays inside the buffer.
+    /// Given bytes that no checksum has verified, the parser either refuses them or stays inside the buffer.
     @Test func theParserHoldsAgainstAnyBytes() {
         for seed in 1...8 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
@@ -131,7 +131,7 @@ import Testing
         }
     }
 
-    /// 10 bits a key: no key is denied, and at least 98.8 of 100 absent ones are.
+    /// At 10 bits per key, there are no false negatives and fewer than 1.2% false positives.
     @Test func theFilterLetsFewAbsentKeysThrough() throws {
         let count = 20_000
         let hashes = (0..<count).map { number in paddedKey(number).withUnsafeBytes { keyHash($0) } }
@@ -189,7 +189,7 @@ import Testing
         #expect(BlockCodec.pack(noise, compression) == nil, "what can't be packed stays as it is")
     }
 
-    /// Whatever is flipped in a packed block: an answer of the right size or none, never a fault.
+    /// No flipped bit in a compressed block may crash the decompression.
     @Test(arguments: [BlockCompression.lz4, .zstd]) func brokenBlocksAreRefused(compression: BlockCompression) throws {
         let packed = try #require(BlockCodec.pack(text(3000), compression))
         for position in BlockCodec.headerBytes..<packed.count {

@@ -1,5 +1,5 @@
-// Compaction on a disk that loses power, fails and fills: after every single change of the disk, what was called
-// flushed is there, and a second start goes on as if nothing had happened.
+// Tests compaction on a disk that loses power, fails or fills up. After a crash at any disk change, all data reported
+// as flushed is present and the store continues normally.
 import Base
 import FileIO
 import SimulatedIO
@@ -38,9 +38,9 @@ import Testing
         return model
     }
 
-    /// Applies entries with flushes and compactions between, as far as the disk lets it.
-    /// - Parameter rewrites: each flush begins a new manifest and makes CURRENT name it.
-    /// - Returns: the newest position that the store called flushed, and whether everything was done.
+    /// Applies entries, with flushes and compactions in between, until `last` or a disk failure.
+    /// - Parameter rewrites: if true, each flush begins a new manifest and points CURRENT to it.
+    /// - Returns: the newest index that the store reported as flushed, and whether the run finished.
     private static func run(
         _ system: SimulatedFileSystem, upTo last: Int, rewrites: Bool = false
     ) -> (flushed: UInt64, done: Bool) {
@@ -92,7 +92,7 @@ import Testing
         #expect(cut > 20 && cut < 2000)
     }
 
-    /// What a checkpoint that was under way left behind is nothing, or a store that is whole.
+    /// An interrupted checkpoint leaves either nothing or a complete store.
     @Test(arguments: seeds) func powerCutDuringCheckpoints(seed: UInt64) throws {
         var cut = 1
         while cut < 2000 {

@@ -1,5 +1,5 @@
-// Compaction, snapshots and iterators against plain maps: whatever is rewritten, moved or dropped underneath, every
-// moment that somebody holds reads as it was.
+// Compares compaction, snapshots and iterators with plain maps. A snapshot reads the same data however its tables are
+// rewritten, moved or dropped.
 import Base
 import FileIO
 import SimulatedIO
@@ -9,7 +9,7 @@ import Testing
 @testable import Storage
 
 @Suite struct CompactionTests {
-    /// So small that every level is used.
+    /// Sizes so small that every level is used.
     static func options(_ change: (inout LSMOptions) -> Void = { _ in }) -> LSMOptions {
         LSMStoreTests.options { options in
             options.memtableBytes = 16 << 10
@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    /// A history with everything in it, checked against maps all the way.
+    /// A random history of all operations, checked against maps along the way.
     struct History {
         var random: SeededRandom
         var store: LSMStore
@@ -90,7 +90,7 @@ import Testing
             try walk(expected, IteratorOptions(lower: bounds.from, upper: bounds.to, snapshot: snapshot))
         }
 
-        /// A random walk over an iterator beside the same walk over a sorted array.
+        /// Moves an iterator randomly and compares it with the same moves over a sorted array.
         private mutating func walk(_ expected: [KeyValue], _ options: IteratorOptions) throws {
             var entries = store.makeIterator(options)
             var place = 0
@@ -125,7 +125,8 @@ import Testing
             }
         }
 
-        /// The shape that readers and compactions rely on.
+        /// Checks that the tables of each level from 1 on are sorted and disjoint. Readers and compactions rely on
+        /// this.
         func checkShape() throws {
             let version = store.currentSuperVersion().version
             for tables in version.levels[1...] {
@@ -163,7 +164,7 @@ import Testing
         #expect(files.count == version.tableCount, "no file is left behind")
     }
 
-    /// Who sends files to another node has the disk for itself, until level 0 is twice as full as it need be.
+    /// Compaction is postponed while files are sent to another node, until level 0 reaches twice its trigger.
     @Test func whatIsPutOffWaitsAndIsNotForgotten() throws {
         let store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), Self.options())
         var index: UInt64 = 0
@@ -187,8 +188,7 @@ import Testing
         #expect(store.currentSuperVersion().version.levels[0].isEmpty)
     }
 
-    /// The same history in other shapes gives the same answers.
-    /// Sequences go where nobody can ask for them, and stay where a snapshot can.
+    /// Compaction zeroes the sequence numbers of entries that every reader sees, and keeps those that a snapshot needs.
     @Test func whatEverybodySeesHasNoSequence() throws {
         let system = SimulatedFileSystem(seed: 1)
         let store = try LSMStoreTests.open(system, Self.options())
@@ -217,7 +217,7 @@ import Testing
         let snapshot = store.snapshot()
         try write(50..<150, "new")
         try store.flush()
-        // Two tables that meet, so that they are merged and not moved.
+        // The two tables overlap, so they are merged and not moved.
         try store.compact()
         #expect(try sequences().count { $0 == 0 } == 100, "what the snapshot sees is what all see")
         #expect(try sequences().filter { $0 > 0 } == Array(101...200))
@@ -252,6 +252,7 @@ import Testing
         }
     }
 
+    /// The same history gives the same contents with any memtable, level and table sizes.
     @Test func shapeNeverShows() throws {
         var hashes: Set<UInt64> = []
         for (memtable, base, table, trigger) in [

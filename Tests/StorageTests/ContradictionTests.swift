@@ -1,5 +1,5 @@
-// Files whose checksums hold but whose content can't be: what a mistake in a writer or a hand in a file would leave.
-// They are refused as corrupt, or left aside where something else knows better; they never end the process.
+// Tests files with valid checksums but impossible contents, as a writer's bug or a manual edit would leave them. They
+// are refused as corrupt, or ignored if another file has the same information. They never crash the process.
 import Base
 import CEngine
 import FileIO
@@ -88,7 +88,7 @@ import Testing
         expectCorruption { _ = try decode { $0.applied.index = .max } }
     }
 
-    /// A record that is newer than its file, and a file that begins behind its end.
+    /// Two cases: a record's sequence number, and a file's base sequence number, exceed the file's maximum.
     @Test func recordsFromTheFuture() throws {
         let files = try Fixture("Storage/hashLog").load()
         let checkpoint = try #require(files.first { $0.name == HashLogCheckpoint.name })
@@ -122,12 +122,12 @@ import Testing
         }
     }
 
-    /// Hints whose checksum holds but that don't tile their data file: the data file is read instead.
+    /// If a hint file has a valid checksum but does not cover its data file exactly, the data file is read instead.
     @Test func hintsThatLieAreLeftAside() throws {
         let files = try Fixture("Storage/hashLog").load()
         let hint = try #require(files.first { $0.name == "000001.hint" })
         let right = GoldenStore.hashLog.expected.scan(from: [], to: nil, limit: .max)
-        // The first entry's key length, value length and offset, and the last byte of an entry that is cut off.
+        // Flip the first entry's key length, value length or offset, or cut off the last entry's last byte.
         for position in [44, 48, 52, hint.bytes.count - 5] {
             var bytes = Array(hint.bytes.dropLast(4))
             if position < 60 { bytes[position] ^= 1 } else { bytes.removeLast() }

@@ -1,5 +1,5 @@
-// The store on a disk that loses power, lies, fails and fills: after every single change of the disk, what was called
-// flushed is there, and the rest is exactly a prefix of the log.
+// Tests the LSM store on a disk that loses power, fails or fills up. After a crash at any disk change, the store holds
+// exactly a prefix of the log, including all data reported as flushed.
 import Base
 import FileIO
 import SimulatedIO
@@ -22,8 +22,8 @@ import Testing
         return model
     }
 
-    /// Applies entries up to `last` with flushes between, as far as the disk lets it.
-    /// - Returns: the newest position that the store called flushed.
+    /// Applies entries, with flushes in between, until `last` or a disk failure.
+    /// - Returns: the newest position that the store reported as flushed.
     private static func run(_ system: SimulatedFileSystem, upTo last: Int) -> LogPosition {
         var flushed = LogPosition.zero
         do {
@@ -41,7 +41,7 @@ import Testing
         return flushed
     }
 
-    /// Reopens and compares with the log's prefix that the store says it holds.
+    /// Reopens the store and compares it with the model at its flushed position.
     private static func verify(_ system: SimulatedFileSystem, atLeast flushed: LogPosition, _ note: String) throws {
         let store = try LSMStoreTests.open(system, at: folder)
         defer { store.close() }
@@ -61,7 +61,7 @@ import Testing
             if flushed.index == entries { break }
             system.crash()
             try Self.verify(system, atLeast: flushed, "seed \(seed), cut \(cut)")
-            // A second crash while the first one is still being mended.
+            // A second crash during recovery from the first.
             system.cutPower(afterChanges: 1 + cut % 9)
             flushed = max(flushed, Self.run(system, upTo: entries))
             system.crash()

@@ -1,5 +1,4 @@
-// Damaged files: whatever byte is flipped or cut, the store says so or gives the right answer. It never gives a wrong
-// one.
+// With any byte flipped or cut off, the store reports damage or gives the right answer, never a wrong one.
 import FileIO
 import SimulatedIO
 import Testing
@@ -17,14 +16,14 @@ import Testing
         var model = Model()
         for index in 1...entries {
             var batch = WriteBatch()
-            // Something to pack, where there is packing.
+            // Make the values compressible when compression is on.
             let tail = compression == .none ? "" : String(repeating: "value", count: 12)
             try batch.put(key: paddedKey(index * 3), value: bytes("value \(index)" + tail))
             if index % 7 == 0 { try batch.delete(key: paddedKey(index * 3 - 3)) }
             model.apply(batch)
             _ = try store.apply(batch, at: LogPosition(index: UInt64(index), term: 1))
         }
-        // These have a block of their own.
+        // Range deletes have their own block.
         var ranges = WriteBatch()
         try ranges.deleteRange(from: paddedKey(9), to: paddedKey(16))
         try ranges.deleteRange(from: paddedKey(14), to: paddedKey(20))
@@ -43,7 +42,7 @@ import Testing
         }
     }
 
-    /// With an index of one block and of parts.
+    /// Runs with a single-block index and with a partitioned index.
     @Test(arguments: [(.none, 128 << 10), (.none, 0), (.lz4, 0), (.zstd, 128 << 10)] as [(BlockCompression, Int)])
     func everyFlippedByteOfATableShows(compression: BlockCompression, indexBytes: Int) throws {
         let (system, model) = try sample(30, compression, indexBytes: indexBytes)
@@ -62,7 +61,7 @@ import Testing
                 for number in 1...30 { try compare(table, paddedKey(number * 3), model, "byte \(position)") }
                 try compare(table, paddedKey(1), model, "byte \(position)")
                 #expect(same(try live(table), sorted), "byte \(position)")
-                // Properties are for people only, so they alone may be damaged without a reader noticing.
+                // Reads don't use the properties block, so it is the only place where they can miss damage.
                 #expect(throws: StorageError.self, "byte \(position)") { try table.properties() }
             } catch let error as StorageError {
                 guard case .corruption(let named, _, _) = error else {
@@ -74,7 +73,7 @@ import Testing
         }
     }
 
-    /// All live entries, walked backwards and turned round, as a compaction reads them.
+    /// Walks the table backwards and returns its live entries in ascending order.
     private func live(_ table: Table) throws -> [KeyValue] {
         var found: [KeyValue] = []
         var cursor = RunCursor([table])
@@ -104,7 +103,7 @@ import Testing
         }
     }
 
-    /// The same for every file of a store, opened and read as a whole.
+    /// Flips every byte of every file of a store, then opens and reads the whole store.
     @Test(arguments: [128 << 10, 0]) func everyFlippedByteOfAStoreShows(indexBytes: Int) throws {
         let system = SimulatedFileSystem(seed: 8)
         let store = try LSMStoreTests.open(system, options(.none, indexBytes), at: Self.folder)
@@ -125,7 +124,7 @@ import Testing
         var refused = 0
         for (path, whole) in files {
             for position in whole.indices {
-                // Opening writes, so each flip has a disk of its own.
+                // Opening a store writes to the disk, so each flip gets a fresh disk.
                 let system = SimulatedFileSystem(seed: 8)
                 try system.createDirectory(Self.folder)
                 for (path, bytes) in files { try system.open(path, .create).write(bytes: bytes, at: 0) }
@@ -146,8 +145,8 @@ import Testing
         #expect(refused > 1000)
     }
 
-    /// The writes behind it are told of the damage too: a store that only said that it takes nothing more looked like a
-    /// disk that keeps nothing, and ended the node.
+    /// Regression: later writes must report the corruption too. A plain read-only error looked like a failed disk and
+    /// stopped the node.
     @Test func aCompactionThatMeetsDamageSaysSoToLaterWrites() throws {
         let (system, _) = try sample()
         let path = try #require(try system.files(in: Self.folder, suffix: ".sst").first)
@@ -171,7 +170,7 @@ import Testing
         let store = try LSMStoreTests.open(system, at: Self.folder)
         let table = try #require(store.currentSuperVersion().version.levels[0].first)
         #expect(table.blockCount > 4)
-        // The first block once more, where the second one belongs (they are equally long but for the keys' digits).
+        // Write a block twice. Only the first copy is at the offset that its trailer was made for.
         let identity = table.identity
         var block = [UInt8](repeating: 7, count: 100)
         let trailer = block.withUnsafeBytes {
@@ -195,7 +194,7 @@ import Testing
         }
     }
 
-    /// Three edits; each flip gives the state after a whole number of them, and only the last may be missing.
+    /// With three edits, a flip gives an error or the final state. A cut gives an error or the state after whole edits.
     @Test func manifestsFlippedAndCutAtEveryByte() throws {
         let system = SimulatedFileSystem(seed: 2)
         var state = ManifestState(store: 77)
@@ -221,7 +220,7 @@ import Testing
             broken[position] ^= 1 << (position % 8)
             let sealed = whole.count - Manifest.headerBytes
             if let loaded = try? Manifest.load(broken, number: 3, path: path) {
-                // Padding has no meaning and the seal says nothing but that the record before it was synced.
+                // Flips in the padding are harmless. The seal only shows that the record before it was synced.
                 #expect(loaded == state, "byte \(position) of \(sealed) before the seal")
             }
             let cut = try? Manifest.load(Array(whole.prefix(position)), number: 3, path: path)
@@ -274,7 +273,7 @@ import Testing
     @Test func refusesALaterVersion() throws {
         var edit = ManifestState(store: 1).snapshot
         edit.format?.version = 2
-        // A later version's edits may have fields that this one has no name for.
+        // A later version's edits may have fields that this version does not know.
         let payload = edit.encode() + [99, 1, 2, 3]
         let error = #expect(throws: StorageError.self) {
             try Manifest.load(Manifest.record(payload, position: 0, manifest: 1), number: 1, path: "m")

@@ -1,5 +1,5 @@
-// A store's copy for another node: the same content at a known place of the log, independent of the original, made from
-// either engine; and a store in use whose files are replaced by such a copy.
+// With either engine, an export is an independent copy of the store at a known log position. It can replace a store
+// that is in use.
 import FileIO
 import Memory
 import SimulatedIO

@@ -1,5 +1,5 @@
-// No space, at each place that can ask for some: the call that met it fails, nothing acknowledged is lost, and
-// writing goes on once there is space, by itself or, where the documentation says so, after opening the store again.
+// The disk runs out of space at each kind of call that needs it. That call fails, and no acknowledged write is lost.
+// Writing resumes once there is space; the documented cases need the store to be reopened first.
 import Base
 import FileIO
 import Memory
@@ -53,7 +53,7 @@ import Testing
         let system = SimulatedFileSystem(seed: 3)
         let engine: StorageEngineKind
         let note: String
-        /// Makes space.
+        /// Called after each failure, to free space.
         var onFailure: () -> Void = {}
         /// True when a failure may leave the store read-only.
         var mayStop = true
@@ -61,7 +61,7 @@ import Testing
         private var newest = 0
         private var isUnsure = false
         private(set) var failures: [StorageError] = []
-        /// What it asked of the disk, when that was recorded.
+        /// The run's disk calls, if they were recorded.
         private(set) var calls: [SimulatedCall] = []
 
         init(_ engine: StorageEngineKind, _ note: String) {
@@ -75,7 +75,7 @@ import Testing
                 let number = newest + 1
                 try attempt("write \(number)") {
                     isUnsure = true
-                    // After a failure that stopped the store it may have been made.
+                    // A failure that stopped the store may have left the write in place.
                     if newest < number {
                         try writing().write(batch(number), durability: number % 5 == 0 ? .power : .process)
                     }
@@ -196,7 +196,7 @@ import Testing
                 let run = Run(engine, "\(engine), \(place.operation) call \(after) on \(place.path)")
                 run.system.failNext(operation: place.operation, reason: .noSpace, after: after)
                 let isFinal = place.operation == .sync || place.operation == .syncDirectory
-                // What is written to a log or, behind it, to the hash log is under way.
+                // A failed sync, or a failure in the log or a hash log data file, may make the store read-only.
                 run.mayStop = isFinal || place.path.hasSuffix(".log") || place.path.hasSuffix(".data")
                 try run.play()
                 struck += run.failures.isEmpty ? 0 : 1
@@ -205,7 +205,7 @@ import Testing
         print("full disk: \(engine), \(places.count) places, \(struck) runs with an error")
     }
 
-    /// The disk has a size; space comes back after the first error.
+    /// The disk has a fixed capacity, which is lifted after the first error.
     @Test(arguments: StorageEngineKind.allCases) func everySizeOfDisk(engine: StorageEngineKind) throws {
         var met = 0
         for kilobytes in stride(from: 20, to: 200, by: 9) {

@@ -1,5 +1,5 @@
-// Golden files of every format: this build reads what was written when the format was fixed, writes the same bytes from
-// the same history, and says plainly when a file comes from a version that it does not know.
+// Tests the golden files of every format. This build must read them, write the same bytes from the same history, and
+// give a clear error for an unknown version.
 import Base
 import CEngine
 import FileIO
@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    /// What the fixtures are for: each format, in all its forms.
+    /// The fixtures must cover every variant of each format.
     @Test func everyFormIsThere() throws {
         func names(_ golden: GoldenStore) throws -> [String] { try Self.fixture(golden).map(\.name) }
         #expect(try names(.tree).count { $0.hasSuffix(".sst") } == 2)
@@ -51,8 +51,8 @@ import Testing
         #expect(withRangeDeletes > 0)
     }
 
-    /// A file of the version after `version`, sealed as that one would: the version is at `field`, the checksum of
-    /// `sealed` at `sum`.
+    /// Opens a store in which one file claims `version + 1` with a valid checksum. The version is at offset `field`,
+    /// and the checksum of the range `sealed` is at `sum`. Negative offsets count from the end.
     private func laterVersion(
         _ golden: GoldenStore, _ name: String, version: UInt32 = 1, field: Int, sealed: Range<Int>, sum: Int
     ) throws -> StorageError? {
@@ -85,7 +85,7 @@ import Testing
         _ = try laterVersion(.hashLog, "CHECKPOINT", field: 8, sealed: 0..<end, sum: end)
     }
 
-    /// A hint of a later version is no hint: the data file is read instead.
+    /// A hint file of a later version is ignored, and the data file is read instead.
     @Test func laterHintsAreLeftAlone() throws {
         let files = try Self.fixture(.hashLog)
         let system = SimulatedFileSystem(seed: 1)

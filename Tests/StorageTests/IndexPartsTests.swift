@@ -1,5 +1,5 @@
-// Indexes of one block and of parts: whichever a table has, every key is found, every seek lands where a sorted array
-// says, both ways, with and without a cache, and a damaged part is an error for those who need it.
+// Tests single-block and partitioned table indexes. Lookups and seeks match a sorted array in both directions, with and
+// without a cache. A damaged index part fails only the reads that need it.
 import Base
 import FileIO
 import SimulatedIO
@@ -44,7 +44,7 @@ import Testing
         return nil
     }
 
-    /// Each key, and what lies right before and right after it, in front of all and behind all.
+    /// Returns each key, keys just before and after it, and keys before and after the whole table.
     private static func probes(_ entries: [Entry]) -> [[UInt8]] {
         var probes: Set<[UInt8]> = [[], [255, 255, 255, 255, 255, 255, 255]]
         for entry in entries {
@@ -89,7 +89,7 @@ import Testing
         cursor.end()
     }
 
-    /// Bytes of the index by the measure that the threshold has.
+    /// Returns the index size, counted as the `indexBytes` threshold counts it, and the number of rows.
     private static func indexBytes(_ entries: [Entry]) throws -> (bytes: Int, rows: Int) {
         let (system, table) = try build(entries, indexBytes: .max)
         let whole = try system.bytes("t.sst")
@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    /// A damaged part fails those who need it, and nobody else.
+    /// A damaged index part fails only the reads that need it.
     @Test func aBrokenPartLeavesTheOthers() throws {
         let entries = Self.entries(4)
         let (system, table) = try Self.build(entries, indexBytes: 0)

@@ -1,5 +1,5 @@
-// The store as its owner sees it: against a plain map, through flushes and reopenings, with the log replayed from where
-// the store says it must be.
+// Compares the LSM store with a plain map through flushes and restarts. After a restart, the log is replayed from the
+// store's flushed position.
 import Base
 import FileIO
 import Memory
@@ -16,7 +16,7 @@ import Testing
         var options = LSMOptions()
         options.memtableBytes = 32 << 10
         options.blockBytes = 256
-        // Leaves the cache some 30 KB, so that blocks come and go.
+        // Leaves about 30 KB for the cache, so that blocks get evicted.
         options.memoryBudgetBytes = 128 << 10
         options.allocator = .system
         change(&options)
@@ -197,7 +197,7 @@ import Testing
             hashes.append(try store.stateHash())
             sizes.append(store.currentSuperVersion().version.levels.joined().reduce(0) { $0 + $1.metadata.fileSize })
             store.close()
-            // Another position of the switch reads what is there.
+            // The tables stay readable with another value of the compression option.
             let again = try Self.open(system)
             hashes.append(try again.stateHash())
             again.close()

@@ -1,5 +1,5 @@
-// The hash sidecar answers exactly as the skip list does: for every key, at every sequence, while it grows, and when it
-// has given up.
+// The memtable's hash index gives the same answers as the skip list: for every key and sequence number, while it grows,
+// and after it has turned itself off.
 import Base
 import Memory
 import SimulatedIO
@@ -22,7 +22,7 @@ import Testing
         let (plain, indexed) = try makeTables()
         let last: UInt64 = 3000
         for sequence in 1...last {
-            // Some keys with dozens of versions, some alone.
+            // Some keys get dozens of versions, others only one.
             let key = random.below(3) == 0 ? random.key() : paddedKey(random.below(100_000))
             let kind: OperationKind = random.below(5) == 0 ? .delete : .put
             let value = kind == .put ? random.value() : []
@@ -62,7 +62,7 @@ import Testing
         }
         let sealed = try #require(store.currentSuperVersion().sealed.first)
         #expect(sealed.table.indexBytes >= 8 * Int(index))
-        // The active one will take as much.
+        // The budget reserves the same amount for the active memtable's index.
         #expect(store.cache.capacityBytes == options.cacheBytes(pinned: 2 * sealed.table.indexBytes))
     }
 
@@ -100,7 +100,7 @@ import Testing
         #expect(answer)
     }
 
-    /// Readers ask for what was published while the index doubles several times.
+    /// Readers look up published keys while the index doubles several times.
     @Test func readersFindEverythingWhileItGrows() throws {
         let shared = try SharedTable()
         let failures = Failures()

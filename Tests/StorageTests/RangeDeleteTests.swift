@@ -1,5 +1,5 @@
-// Range deletes where they are hard: between snapshots, across tables and levels, alone in a table; and checkpoints,
-// which have to carry them like everything else.
+// Tests the hard cases of range deletes: between snapshots, across tables and levels, and alone in a table. Also tests
+// checkpoints, which must preserve range deletes.
 import FileIO
 import SimulatedIO
 import Testing

@@ -1,4 +1,4 @@
-// The skip list against a sorted array, under readers, at the end of its memory.
+// Tests the skip list against a sorted array, with concurrent readers, and with a full arena.
 import Base
 import Memory
 import Synchronization
@@ -72,7 +72,7 @@ import Testing
         #expect(node == 0)
     }
 
-    /// Sorted batches that begin anywhere, and single keys between them: near starts give the same list as far ones.
+    /// Inserts sorted runs from random starting keys. Searches that start near the last insert must keep the order.
     @Test(arguments: [1, 2] as [UInt64]) func nearKeysKeepTheOrder(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let list = try SkipList(capacity: 8 << 20, source: PageSource(.system), seed: seed)
@@ -129,8 +129,8 @@ import Testing
         }
     }
 
-    /// Batches of scattered keys into a list beyond the size at which searches run side by side: keys of any length,
-    /// with equal beginnings, that are there already, and more of them than one group.
+    /// Inserts batches of scattered keys into a list large enough for interleaved searches. The keys vary in length,
+    /// share prefixes and repeat, and a batch may exceed `approachMax`.
     @Test(arguments: [1, 2, 3] as [UInt64]) func searchesSideBySideDecideNothing(seed: UInt64) throws {
         let list = try SkipList(capacity: 16 << 20, source: PageSource(.system), seed: seed)
         var random = SeededRandom(seed: seed)
@@ -186,7 +186,7 @@ import Testing
         }
     }
 
-    /// Readers walk and search while one thread inserts: always sorted, never less than was there before.
+    /// Readers walk and search while one thread inserts. They always see sorted keys and find every published key.
     @Test func readersNeverSeeHalfANode() throws {
         let shared = try SharedList()
         let total = 5000

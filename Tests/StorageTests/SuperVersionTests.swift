@@ -1,5 +1,5 @@
-// Readers that hold no reference while memtables are sealed, written out and compacted under them: every answer is
-// right, nothing that somebody reads from is freed, and what nobody reads from is.
+// Readers use super versions without reference counting while memtables are sealed, flushed and compacted. Every answer
+// must be right. An old super version is freed once it has no readers, and never earlier.
 import Base
 import FileIO
 import Glibc
@@ -32,7 +32,7 @@ import Testing
         runThreads(bodies)
         #expect(failures.all == [])
         while try store.performMaintenance() {}
-        // The last replacement may have met a reader; the next call finds none.
+        // A reader may have kept the last replaced super version alive. The next call frees it.
         _ = try store.performMaintenance()
         #expect(work.replaced > 20 && store.superVersions.retiredCount == 0, "all views but one are gone")
     }
@@ -87,7 +87,7 @@ private final class Work: Sendable {
             for key in 0..<keys {
                 try batch.put(key: paddedKey(key), value: [UInt8](repeating: UInt8(number), count: 40))
             }
-            // Without it the writer is done before maintenance has begun.
+            // Without this wait, the writer would finish before maintenance begins.
             while store.needsBackpressure { sched_yield() }
             _ = try store.apply(batch, at: LogPosition(index: UInt64(number), term: 1))
             round.store(number, ordering: .releasing)
@@ -111,7 +111,7 @@ private final class Work: Sendable {
                 var seen = 0
                 let isFound = try key.withUnsafeBytes { key in
                     try store.withValue(of: key) { value in
-                        // All bytes are of one round: memory that was freed would show.
+                        // All bytes must come from one round, which exposes reads of freed memory.
                         seen = value.count == 40 && value.allSatisfy { $0 == value[0] } ? Int(value[0]) : 0
                     }
                 }

@@ -1,4 +1,4 @@
-// Write batches: what goes in comes out, and foreign bytes are refused rather than misread.
+// Write batches keep their operations through encoding, and malformed bytes are refused.
 import Testing
 
 @testable import Storage
@@ -47,7 +47,7 @@ import Testing
             for bit in 0..<8 {
                 var broken = whole
                 broken[position] ^= 1 << bit
-                // No checksum here (the log has one): it may be another batch, but never a crash or a wrong count.
+                // Only the log has a checksum. A flip may give another batch, but never a crash or a wrong count.
                 if let batch = try? WriteBatch(validating: broken) { #expect(batch.count == Array(batch).count) }
             }
         }

@@ -1,5 +1,5 @@
-// Instruments count right from many threads, and what is exposed is what Prometheus reads: a golden text, and the
-// verdict of promtool where it is installed.
+// Instruments count correctly from many threads. Their Prometheus output is checked against a golden text, and by
+// promtool if it is installed.
 import Foundation
 import Telemetry
 import Testing
@@ -53,7 +53,7 @@ import Testing
 }
 
 @Suite struct ExpositionTests {
-    /// One of everything.
+    /// A registry with every kind of instrument.
     static func sample() -> MetricsRegistry {
         let registry = MetricsRegistry()
         registry.counter("strata_reads_total", help: "Reads by engine.", labels: [("engine", "lsm")]).increment(by: 7)
@@ -112,7 +112,7 @@ import Testing
     static let promtool = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
         .map { $0 + "/promtool" }.first { FileManager.default.isExecutableFile(atPath: $0) }
 
-    /// What promtool says about a text: its exit code and its complaints.
+    /// Runs `promtool check metrics` on a text and returns its exit code and output.
     static func verdict(on text: String) throws -> (code: Int32, output: String) {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: try #require(promtool))

@@ -1,14 +1,14 @@
-// Golden files: what a released build wrote, kept in Tests/Fixtures so that every later build proves that it still
-// reads it. They are rewritten only when somebody asks for it, never by a test run as such.
+// Golden files are written by a released build and kept in Tests/Fixtures, to prove that later builds still read them.
+// Tests rewrite them only on request.
 import Foundation
 
 /// A folder of golden files.
 public struct Fixture {
     public let path: String
 
-    /// True with STRATA_REWRITE_FIXTURES=1: tests write what they would read, then read it.
+    /// True with STRATA_REWRITE_FIXTURES=1: tests rewrite their golden files before reading them.
     public static var isRewriting: Bool { ProcessInfo.processInfo.environment["STRATA_REWRITE_FIXTURES"] == "1" }
-    /// Bytes of one golden file at most, so that the repository stays small.
+    /// The maximum size of a golden file, which keeps the repository small.
     public static let fileBytesMax = 20 << 10
 
     public init(_ name: String) {

@@ -1,6 +1,5 @@
-// Ports for servers under test: below the kernel's range for outgoing connections, since any client or listener could
-// take one of that range before its server does, and handed out once per test run so that two tests that run side by
-// side don't take the same one.
+// Finds ports for servers under test. They lie below the kernel's ephemeral range, where another socket could take a
+// port before its server binds it. Each port is handed out once per test run, so parallel tests don't collide.
 import Foundation
 import Glibc
 import Synchronization

@@ -1,5 +1,5 @@
-// Programs that tests start: the built executables of this package and the shell, with their output kept, and an end
-// for each of them however the test ends.
+// Starts this package's executables or a shell for a test, and captures their output. A program that is still running
+// is killed however the test ends.
 import Foundation
 import Synchronization
 
@@ -34,14 +34,14 @@ public final class Program: @unchecked Sendable {
         process.executableURL = URL(fileURLWithPath: executable)
         process.arguments = arguments
         process.currentDirectoryURL = URL(fileURLWithPath: folder)
-        // What tests themselves are told by (STRATA_KILL_SEED, …) is no setting of a server, which would refuse it.
+        // Drop test-only variables such as STRATA_KILL_SEED. A server would refuse them as unknown settings.
         process.environment = ProcessInfo.processInfo.environment
             .filter { !$0.key.hasPrefix("STRATA_") || $0.key == "STRATA_IO" }.merging(environment) { $1 }
         process.standardInput = FileHandle.nullDevice
         process.standardOutput = output
         process.standardError = errors
-        // Foundation keeps a process that has ended, and its files with it. With some 1,360 descriptors open it reads
-        // past the end of their list when it starts the next one, and crashes.
+        // Foundation keeps finished processes and their file handles. With about 1,360 open descriptors, it reads past
+        // the end of its descriptor list when it starts the next process, and crashes.
         defer {
             try? output.close()
             try? errors.close()

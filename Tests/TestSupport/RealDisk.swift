@@ -1,6 +1,5 @@
-// The backend that tests of a real disk use: POSIX, or what STRATA_IO names, so that one run of the suites covers each.
-// On io_uring lone operations go through the ring too: what the engine's own batches leave out would not be covered
-// else.
+// The backend for tests on a real disk: the one named by STRATA_IO, POSIX by default, so the suites can run on each.
+// With io_uring, single operations use the ring too; otherwise only the engine's batches would test it.
 public import FileIO
 import Foundation
 import IOBackend

@@ -1,4 +1,4 @@
-// A folder for one test, gone when the test is.
+// A temporary folder for one test. It is removed when the object is released.
 import Foundation
 
 public final class TemporaryFolder: Sendable {

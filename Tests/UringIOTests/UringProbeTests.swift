@@ -1,4 +1,4 @@
-// The probe answers on every kernel: what was granted, or one line that says why nothing was.
+// On every kernel, the io_uring probe reports in one line what is available, or why io_uring is not.
 import Testing
 import UringIO
 

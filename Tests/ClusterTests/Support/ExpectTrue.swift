@@ -1,4 +1,4 @@
-// Swift Testing's macro can't ask a value that changes while it is asked.
+// Swift Testing's `#expect` macro can't call a mutating method.
 import Testing
 
 /// As `#expect`, for calls of mutating methods.

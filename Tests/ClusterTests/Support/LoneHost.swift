@@ -1,5 +1,5 @@
-// A host of a cluster of one or of three, in which nobody is at the other end of the network: its storage is a
-// simulated disk that is done at once, its clock is moved by the test. Everything runs on the test's thread.
+// A single host of a cluster of one or three, without running peers. Its simulated disk completes requests at once, and
+// the test advances its clock. Everything runs on the test's thread.
 import FileIO
 import Raft
 import SegmentedLog
@@ -8,18 +8,18 @@ import Synchronization
 
 @testable import Cluster
 
-/// A machine that does what the test tells it with an entry.
+/// A state machine whose reaction to each entry is set by the test.
 final class ScriptedMachine: StateMachine {
     var frameKind: FrameKind { .command }
     var appliedAtStart: LogIndex { 0 }
     private(set) var applied: [[UInt8]] = []
     /// Thrown for an entry whose payload begins with the byte.
     var failures: [UInt8: StateMachineFailure] = [:]
-    /// Applied by a worker: entries whose payload begins with one of these.
+    /// A worker applies the entries whose payload begins with one of these bytes.
     var slow: Set<UInt8> = []
-    /// Refused before it is proposed.
+    /// Has no effect: this machine does not validate proposals.
     var refused: Set<UInt8> = []
-    /// The store is behind with its work.
+    /// Simulates a store that has fallen behind.
     var needsBackpressure = false
 
     func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
@@ -33,7 +33,7 @@ final class ScriptedMachine: StateMachine {
     }
 }
 
-/// What a request was answered.
+/// Records the result of a request.
 final class Answer<Value: Sendable>: Sendable {
     private let state = Mutex<Result<Value, RequestError>?>(nil)
     var result: Result<Value, RequestError>? { state.withLock { $0 } }
@@ -56,9 +56,9 @@ final class LoneHost: HostEnvironment {
     private(set) var submitted: [StorageRequest] = []
     var holdsStorage = false
     private var applying: [ApplyTask] = []
-    /// Workers don't get on until ``releaseApply()``.
+    /// If true, apply tasks wait for `releaseApply()`.
     var holdsApply = false
-    /// Asked for each proposal that is to be forwarded.
+    /// Whether the peer is reachable. Called for each proposal to be forwarded.
     var reaches: () -> Bool = { true }
     private(set) var sent: [(lane: PeerLane, peer: NodeID, messages: [PeerMessage])] = []
 
@@ -81,7 +81,7 @@ final class LoneHost: HostEnvironment {
             durability: .power)
     }
 
-    /// Lets time pass, a tick a turn.
+    /// Runs the host, advancing the clock by one tick per turn.
     func run(turns: Int = 10) {
         for _ in 0..<turns {
             now += 10_000_000

@@ -1,5 +1,5 @@
-// The commands of the state machines, which a peer may forward and a log may hold: decoding, joining, and applying what
-// was accepted. One that can't be read must be refused, never trapped on, for it comes again after every restart.
+// Decodes, joins and applies state machine commands, which a peer may forward and a log may hold. An unreadable command
+// must be refused without a trap, because it would be replayed after every restart.
 import FileIO
 import Memory
 import Raft
@@ -25,7 +25,7 @@ func commandTargets() -> [FuzzTarget] {
             options.lsm.allocator = .system
             options.lsm.memtableBytes = 32 << 10
             options.lsm.memoryBudgetBytes = 128 << 10
-            // Which takes far longer to open.
+            // Use the LSM store rarely: it takes far longer to open.
             let kind = mutator.chance(1, in: 8) ? StorageEngineKind.lsm : .hashlog
             let store = try openStore(
                 kind: kind, directory: "data", fileSystem: system, options: options)
@@ -52,7 +52,7 @@ func commandTargets() -> [FuzzTarget] {
     ]
 }
 
-/// Joins and applies a few commands; those that can't be read must be refused where they can be told.
+/// Joins a few mutated commands and applies those that `isReadable` accepts.
 private func apply(
     _ golden: [[UInt8]], to machine: any StateMachine, _ mutator: inout Mutator,
     isReadable: (ArraySlice<UInt8>) -> Bool

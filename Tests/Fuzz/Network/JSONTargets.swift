@@ -6,7 +6,7 @@ func jsonTargets() -> [FuzzTarget] {
         FuzzTarget(name: "json") { mutator in
             let bytes = document(bodies + files, &mutator)
             let value = try JSONReader.read(bytes)
-            // What is read is written, and read again, as the same.
+            // A parsed value must survive a round trip.
             let text = spelled(value)
             guard let again = try? JSONReader.read(text) else { preconditionFailure("its own spelling is refused") }
             precondition(spelled(again) == text, "a value with two spellings")
@@ -41,7 +41,7 @@ private func document(_ documents: [String], _ mutator: inout Mutator) -> [UInt8
     switch mutator.below(4) {
     case 0: mutator.reshape(&bytes, donor: Array(mutator.pick(documents).utf8))
     case 1:
-        // Another value, which is whole, in the place of one.
+        // Replace a value with another valid one.
         let values = ["0", "-1", "1e999", "\"x\"", "null", "[]", "{}", "\"\\u0000\"", "true", "99999999999999999999"]
         let colons = bytes.indices.filter { bytes[$0] == UInt8(ascii: ":") }
         if colons.isEmpty { break }
@@ -49,12 +49,12 @@ private func document(_ documents: [String], _ mutator: inout Mutator) -> [UInt8
         let end = bytes[start...].firstIndex { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "}") } ?? bytes.count
         bytes.replaceSubrange(start..<end, with: Array(mutator.pick(values).utf8))
     case 2:
-        // Within so many lists.
+        // Nest the document in `depth` arrays.
         let depth = mutator.below(40)
         bytes = [UInt8](repeating: UInt8(ascii: "["), count: depth) + bytes
         bytes += [UInt8](repeating: UInt8(ascii: "]"), count: mutator.chance(1, in: 6) ? mutator.below(40) : depth)
     default:
-        // A byte of a text.
+        // Change one byte.
         let place = mutator.below(bytes.count)
         bytes[place] = UInt8(truncatingIfNeeded: mutator.next())
     }

@@ -1,6 +1,5 @@
-// A whole node on a disk in memory, and two peers that say anything: what honest peers say at first, then the same with
-// numbers that are near the truth or nowhere near it, damaged bytes, old messages once more. A decoded message must
-// survive its consumer: whatever peers say, the node neither traps nor stops, for its own disk is well.
+// A whole node on an in-memory disk, and two peers that send anything: honest messages, messages with slightly or
+// wildly wrong numbers, damaged bytes, and replays. The node's disk is healthy, so no message may make it trap or stop.
 import Base
 import FileIO
 import Memory
@@ -25,7 +24,7 @@ func nodeTargets() -> [FuzzTarget] {
     ]
 }
 
-/// Work for other threads, done when the node's turn is over.
+/// Queues tasks for other threads and runs them after the node's turn.
 private final class Later: BlockingExecutor {
     private let queue = Mutex<[@Sendable () -> Void]>([])
 
@@ -51,7 +50,7 @@ private final class FuzzNode: HostEnvironment {
     private var applying: [ApplyTask] = []
     private var snapshots: [SnapshotTask] = []
     private var fetches: [LogFetch] = []
-    /// What the node said, newest last.
+    /// The messages that the node sent, newest last.
     private var sent: [(peer: NodeID, messages: [UInt8])] = []
     private var said: [[UInt8]] = []
     private(set) var accepted = 0
@@ -75,7 +74,7 @@ private final class FuzzNode: HostEnvironment {
 
     var failure: String? { node?.host.failure }
 
-    /// Gives back what the node holds, which knows this object as its environment.
+    /// Closes and releases the node, which refers to this object as its environment.
     func end() {
         node?.host.close()
         node = nil
@@ -87,7 +86,7 @@ private final class FuzzNode: HostEnvironment {
     func fetch(_ fetch: LogFetch) { fetches.append(fetch) }
     func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) { sent.append((peer, messages.joined)) }
 
-    /// One turn of the host, and everything that it asked of others.
+    /// Polls the host three times and performs the tasks that it submits.
     private func turn() {
         guard let node else { return }
         for _ in 0..<3 {
@@ -112,7 +111,7 @@ private final class FuzzNode: HostEnvironment {
         }
     }
 
-    /// One thing that happens.
+    /// Performs one random event.
     func step(_ mutator: inout Mutator) {
         switch mutator.below(10) {
         case 0: now += UInt64(mutator.below(400)) * 1_000_000
@@ -144,7 +143,7 @@ private final class FuzzNode: HostEnvironment {
         return mutator.pick(host.groups)
     }
 
-    /// A client of this node, or a peer that forwards for its own.
+    /// Sends a client's request, directly or forwarded by a peer.
     private func request(_ mutator: inout Mutator) {
         guard let group = group(&mutator) else { return }
         var payload = mutator.pick(
@@ -160,13 +159,13 @@ private final class FuzzNode: HostEnvironment {
             deliver(writer.bytes, from: peer(&mutator), &mutator)
         case 1: inbox.post(.read(group.id, ReadRequest(mutator.chance(1, in: 2) ? .lease : .confirmed) { _ in }))
         default:
-            // Honest nodes check what their clients send, and send a partition only what is a batch.
+            // Honest nodes validate client requests, so a partition only ever gets record batches.
             guard group.id == .controller || group.id == .keyValue else { return }
             inbox.post(.propose(group.id, Proposal(payload: payload) { _ in }))
         }
     }
 
-    /// Grants, and otherwise confirms, everything that the node asked for; some of it wrongly.
+    /// Grants or acknowledges the node's latest requests, and distorts some of the answers.
     private func answer(_ mutator: inout Mutator) {
         let asked = sent
         sent = []
@@ -192,7 +191,7 @@ private final class FuzzNode: HostEnvironment {
         }
     }
 
-    /// Something that was said before, damaged or not; golden bytes.
+    /// Delivers an earlier or a golden batch, usually damaged.
     private func replay(_ mutator: inout Mutator) {
         var bytes = mutator.pick(said + PeerCorpus.batches)
         if mutator.chance(2, in: 3) { mutator.reshape(&bytes, donor: mutator.pick(PeerCorpus.batches)) }
@@ -284,7 +283,7 @@ private final class FuzzNode: HostEnvironment {
         }
     }
 
-    /// All of a snapshot: files whose checksums hold, of a store or not.
+    /// Sends a complete snapshot whose files have valid checksums but may not form a store.
     private func sendStore(_ group: Group, _ mutator: inout Mutator) {
         guard let format = group.snapshots?.source.store.format, let kind = StorageEngineKind(rawValue: format),
             group.core.lastIndex < 1 << 40, group.core.term < 1 << 40

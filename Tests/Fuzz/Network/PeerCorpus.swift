@@ -1,5 +1,4 @@
-// What peers say, as golden bytes: every kind of message, entry and command, for the targets to damage; and frames that
-// are built wrong on purpose behind good checksums, which no honest node makes.
+// Golden bytes of peer messages, entries and commands, for the targets to damage.
 import AccessControl
 import Base
 import Broker
@@ -125,7 +124,7 @@ enum PeerCorpus {
 }
 
 extension Mutator {
-    /// A number that is near `value` or nowhere near anything.
+    /// Returns `value`, a number near it, or an extreme or random number.
     mutating func number(near value: UInt64) -> UInt64 {
         switch below(12) {
         case 0: .max - UInt64(below(3))

@@ -1,5 +1,4 @@
-// The peer protocol without a node behind it: batches, chunks of snapshots, and what else the same codec reads, from
-// disk too.
+// The peer protocol without a node: batches, snapshot chunks, and the manifests and memberships that are also on disk.
 import Base
 import FileIO
 import Raft
@@ -26,7 +25,7 @@ func peerTargets() -> [FuzzTarget] {
             let pool = ChunkPool()
             let chunk = ReceivedChunk(batch: bytes, from: pool)
             guard let messages = PeerCodec.decode(bytes) else {
-                // What a transport takes for a chunk is one to the codec too.
+                // If a transport accepts a chunk, the codec must accept it too.
                 precondition(chunk == nil, "a chunk that is no message")
                 throw Refused()
             }
@@ -69,7 +68,7 @@ func peerTargets() -> [FuzzTarget] {
     ]
 }
 
-/// Makes the lengths of a batch's messages right, so that the damage is inside them.
+/// Makes the first length prefix cover the whole batch, so that the damage is inside one message.
 private func sealMessages(_ bytes: inout [UInt8]) {
     guard bytes.count >= 4 else { return }
     bytes.put(UInt32(bytes.count - 4), at: 0)
@@ -80,7 +79,7 @@ private func sealTail(_ bytes: inout [UInt8]) {
     bytes.put(crc(bytes[..<(bytes.count - 4)]), at: bytes.count - 4)
 }
 
-/// What the code behind the codec counts on.
+/// Checks the invariants that users of the codec rely on.
 private func check(_ message: PeerMessage) {
     switch message {
     case .raft(let group, let message, let frames):

@@ -178,7 +178,7 @@ private final class NoNode: NodeStatusService {
     }
 }
 
-/// A connection from its first byte to its end: what it answers must be whole answers.
+/// Runs a RESP connection from its first byte to its end and checks that the last answer is complete.
 private func talk(_ mutator: inout Mutator) throws {
     let bytes = respStream(&mutator)
     let loop = EmbeddedEventLoop()
@@ -248,7 +248,7 @@ private func shakeHands(_ mutator: inout Mutator) throws {
     let directory =
         isForming ? PeerDirectory(member: founders[0], expected: 1 + mutator.below(3), formed: nil) : directories[1]
     let refusal = directory.hear(view, mayApply: mutator.chance(1, in: 2))
-    // What the groups of a cluster that was formed so would begin with.
+    // Computing the initial membership of the cluster's groups must not trap.
     if let cluster = directory.cluster {
         _ = ClusterMembership(founders: cluster.founders).initial
         _ = cluster.membership.initial

@@ -1,5 +1,4 @@
-// The files of a small store as a peer could send them: whole, damaged behind checksums that hold, or nothing of a
-// store.
+// The files of a small store as a peer could send them: intact, damaged but with valid checksums, or not a store.
 import FileIO
 import Memory
 import SimulatedIO
@@ -30,7 +29,7 @@ enum SentStore {
         return try system.list("data/export").map { ($0, try system.readFile("data/export/" + $0) ?? []) }
     }
 
-    /// Changes some of the files, most of the time so that what stands inside them still has a good checksum.
+    /// Removes, renames or damages a file. Some kinds of damage keep its inner checksums valid.
     static func damage(_ files: inout Files, _ mutator: inout Mutator) {
         guard !files.isEmpty else { return }
         let place = mutator.below(files.count)
@@ -53,7 +52,7 @@ enum SentStore {
         files.removeAll { !names.insert($0.name).inserted }
     }
 
-    /// Another state in a manifest that is written as any other.
+    /// Rewrites a manifest in valid form with a changed state.
     private static func damageManifest(_ file: inout (name: String, bytes: [UInt8]), _ mutator: inout Mutator) {
         guard case .manifest(let number)? = StoreFile(file.name),
             var state = try? Manifest.load(file.bytes, number: number, path: file.name)

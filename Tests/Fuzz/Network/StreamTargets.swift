@@ -1,5 +1,5 @@
-// What strangers and peers send over TCP, through the very objects that a server has: a connection from its hello on,
-// and the snapshot lane's thread on a real socket.
+// Feeds TCP streams to the server's own objects: a peer connection from its hello on, and the snapshot lane's thread on
+// a real socket.
 import Glibc
 import Logging
 import NIOCore
@@ -18,7 +18,7 @@ func streamTargets() -> [FuzzTarget] {
     ]
 }
 
-/// Random pieces of a stream.
+/// Splits a stream into chunks of random size.
 func cut(_ bytes: [UInt8], _ mutator: inout Mutator) -> [[UInt8]] {
     var fragments: [[UInt8]] = []
     var rest = bytes[...]
@@ -37,7 +37,7 @@ private func framed(_ frame: [UInt8]) -> [UInt8] {
 
 // MARK: - A connection
 
-/// A stranger connects: a hello, damaged more or less, and what it has to say then.
+/// Connects as a stranger and sends a hello and some batches, any of which may be damaged.
 private func admit(_ mutator: inout Mutator) throws {
     let founders = PeerCorpus.founders
     let formed = FormedCluster(id: "fuzz", members: founders)
@@ -73,14 +73,14 @@ private func admit(_ mutator: inout Mutator) throws {
     let isRefused = !channel.isActive
     _ = try? channel.finish(acceptAlreadyClosed: true)
     loop.run()
-    // Whoever was not let in has posted nothing.
+    // The input counts as accepted only if the connection stayed open and posted events.
     let events = inbox.drain()
     if isRefused || events.control.isEmpty && events.bulk.isEmpty { throw Refused() }
 }
 
 // MARK: - The snapshot lane
 
-/// What came out of a stream: batches, and the bytes of pieces.
+/// The batches and the chunk contents that were read from a stream.
 private struct Received: Equatable {
     var frames: [[UInt8]] = []
     var isRefused = false
@@ -124,7 +124,7 @@ private func receive(_ mutator: inout Mutator) throws {
     }
     while !rest.isEmpty {
         let fragment = Array(rest.prefix(1 + mutator.below(mutator.chance(1, in: 2) ? 60 : 4000)))
-        // One that has refused the stream reads no more; all of it has room in the socket.
+        // A receiver stops reading after a refusal, but the whole stream fits into the socket buffer.
         let count = send(descriptors[0], fragment, fragment.count, Int32(MSG_NOSIGNAL))
         if count <= 0 { break }
         rest = rest.dropFirst(count)

@@ -1,5 +1,4 @@
-// A golden tree taken apart: which blocks its tables have and where, so that each can be damaged behind a good
-// checksum.
+// Locates the blocks in the tables of a golden LSM tree, so that each can be damaged and given a valid checksum.
 import CEngine
 import FileIO
 
@@ -78,7 +77,7 @@ struct GoldenTable {
         }
     }
 
-    /// The file with a damaged block, footer, or anything; mostly behind good checksums.
+    /// The file with damage in a block, in the footer or anywhere, usually with valid checksums.
     func damaged(_ mutator: inout Mutator, keepingLength: Bool = false) -> [UInt8] {
         var output = bytes
         switch mutator.below(8) {
@@ -97,7 +96,7 @@ struct GoldenTable {
                 let start = Int(block.handle.offset)
                 let end = start + Int(block.handle.size)
                 mutator.damage(&output, in: start..<end)
-                // The compression may be another one.
+                // Sometimes change the compression type.
                 if mutator.chance(1, in: 20) { output[end] = UInt8(mutator.below(4)) }
                 seal(&output, start..<end, block.kind)
             }
@@ -105,7 +104,7 @@ struct GoldenTable {
         return output
     }
 
-    /// Puts a good trailer behind a block.
+    /// Writes a valid trailer after a block.
     private func seal(_ output: inout [UInt8], _ range: Range<Int>, _ kind: BlockKind) {
         let compression = output[range.upperBound]
         let head = UInt32(compression) | UInt32(kind.rawValue) << 8
@@ -117,7 +116,7 @@ struct GoldenTable {
         output.put(sum, at: range.upperBound + 4)
     }
 
-    /// The blocks that only the footer names may have another length.
+    /// Rebuilds the file's end. Only the footer refers to these blocks, so their length may change.
     private func rebuilt(_ mutator: inout Mutator) -> [UInt8] {
         var output = Array(bytes[..<Int(footer.index.offset)])
         var changed = footer

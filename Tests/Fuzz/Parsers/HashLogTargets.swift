@@ -1,4 +1,4 @@
-// The hash log's files: checkpoint, data and hints, each damaged behind its checksum, under a store that uses them.
+// Opens and uses a hash log with a damaged checkpoint, data file or hint file, usually with valid checksums.
 import FileIO
 import Memory
 import SimulatedIO
@@ -20,7 +20,7 @@ func hashLogTargets(_ corpus: Corpus) throws -> [FuzzTarget] {
             try useHashLog(try disk(changed))
         }
     }
-    /// Sealed by a checksum of everything in front of it.
+    /// Damages a file that ends with a checksum of its content, and usually recomputes that checksum.
     func withTail(_ place: Int, _ mutator: inout Mutator) -> [UInt8] {
         var bytes = files[place].bytes
         let isSealed = mutator.chance(4, in: 5)

@@ -107,7 +107,7 @@ private func damageState(_ bytes: inout [UInt8], _ mutator: inout Mutator) {
     }
 }
 
-/// Gives a node.json that can still be read the checksum that it should have.
+/// Recomputes the checksum of a node.json if it can still be decoded.
 private func sealedIdentity(_ bytes: [UInt8]) -> [UInt8] {
     guard var identity = try? JSONDecoder().decode(NodeIdentity.self, from: Data(bytes)) else { return bytes }
     identity.checksum = try? identity.expectedChecksum()

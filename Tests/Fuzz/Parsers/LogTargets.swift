@@ -1,4 +1,4 @@
-// The batches in a stand-alone store's log, and a store that replays a log that says what it likes.
+// The batches in a stand-alone store's log, and a store that replays a damaged log.
 import FileIO
 import Memory
 import SegmentedLog
@@ -29,7 +29,6 @@ func logTargets(_ corpus: Corpus) throws -> [FuzzTarget] {
     ]
 }
 
-/// What the entries of a segment hold.
 private func payloads(_ segment: [UInt8]) -> [[UInt8]] {
     var payloads: [[UInt8]] = []
     var position = 0

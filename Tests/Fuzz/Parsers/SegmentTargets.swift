@@ -68,7 +68,7 @@ private let entryFrames: [UInt8] = {
     return batch.bytes
 }()
 
-/// The same entries with other payloads and at another place: frames that follow each other still, sealed anew.
+/// Rebuilds the frames with other payloads, indexes, terms and offsets. They stay consecutive, with valid checksums.
 private func rebuiltFrames(_ golden: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
     let (index, term) = (mutator.number(near: 7), mutator.number(near: 3))
     var offset = mutator.number(near: 40)

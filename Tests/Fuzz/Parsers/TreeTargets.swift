@@ -15,7 +15,7 @@ func treeTargets(_ corpus: Corpus) throws -> [FuzzTarget] {
         FuzzTarget(name: "block") { mutator in
             var bytes = mutator.pick(blocks)
             mutator.reshape(&bytes, donor: mutator.pick(blocks))
-            // The size field is a check of its own.
+            // Usually correct the size field, or its check would reject the block early.
             if bytes.count >= BlockField.columns, mutator.chance(3, in: 4) {
                 bytes.put(UInt32(bytes.count), at: BlockField.size)
             }
@@ -110,7 +110,7 @@ private func damagedManifest(_ bytes: [UInt8], _ number: UInt64, _ mutator: inou
     return output
 }
 
-/// Opens a store and does with it what its owner would.
+/// Opens a store, then reads, writes, flushes and compacts it.
 private func useStore(_ system: SimulatedFileSystem, _ mutator: inout Mutator) throws {
     var options = LSMOptions()
     options.allocator = .system

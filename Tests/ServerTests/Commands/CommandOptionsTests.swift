@@ -1,4 +1,4 @@
-// The commands' options: what one dash may stand for is what they declare, and what they refuse.
+// The commands' options: the names accepted with one dash match the declared ones, and contradictions are refused.
 import ArgumentParser
 import Foundation
 import Testing
@@ -6,7 +6,7 @@ import Testing
 @testable import Server
 
 @Suite struct CommandOptionsTests {
-    /// The part that is needed of ArgumentParser's description of a command.
+    /// The fields of ArgumentParser's help dump that these tests need.
     private struct Tool: Decodable {
         struct Command: Decodable {
             struct Argument: Decodable {
@@ -54,7 +54,7 @@ import Testing
         #expect(command.message == ["-5", "--topic"] && command.topic == "t" && command.acks == .quorum)
     }
 
-    /// -1 is how other brokers' tools write "whichever" and "all".
+    /// Other brokers' tools use -1 for "any partition" and "all partitions".
     @Test func aPartitionOfMinusOneIsNoneInParticular() throws {
         let produce = ["--topic", "t", "--message", "m", "--partition"]
         #expect(try ProduceCommand.parse(produce + ["-1"]).partition?.number == nil)

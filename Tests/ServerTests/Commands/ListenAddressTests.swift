@@ -1,4 +1,4 @@
-// Addresses as people type them, and what the wrong ones are told.
+// Parsing of addresses as people type them, and the errors for invalid ones.
 import Testing
 
 @testable import Server

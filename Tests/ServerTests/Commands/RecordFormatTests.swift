@@ -1,4 +1,4 @@
-// What `Server consume` prints, and that it never hides that it could not.
+// The output formats of `Server consume`. A failed write is always reported.
 import Foundation
 import StrataClient
 import Testing

@@ -1,4 +1,4 @@
-// What the words of the command line become.
+// How settings are parsed into a `ServerConfiguration`.
 import Configuration
 import FaultyIO
 import Testing
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: [
-        // What is given, and what peers and clients are told of gRPC, HTTP and the peers' own listener.
+        // The setting, the advertised gRPC address, and the advertised HTTP address.
         ("n1.example:9092", "n1.example:9092", "n1.example:8080"), ("n1.example", "n1.example:7001", "n1.example:8080"),
         ("10.0.0.7", "10.0.0.7:7001", "10.0.0.7:8080"), ("fd00::7", "[fd00::7]:7001", "[fd00::7]:8080"),
         ("grpc=a:1, http=b:2", "a:1", "b:2"), ("n1,http=b:2", "n1:7001", "b:2"), ("", "0.0.0.0:7001", "0.0.0.0:8080"),

@@ -1,6 +1,5 @@
-// Every way to write a setting wrongly is refused with its name, what was found and what is expected; the natural ways
-// to write it rightly are all taken. What is refused must never be skipped: a node that overlooks `peers` forms a
-// cluster alone.
+// An invalid setting is refused with its name, the value found and the value expected. All natural spellings are
+// accepted. An invalid setting must never be ignored: a node that ignores `peers` forms its own cluster.
 import Base
 import Cluster
 import Configuration
@@ -43,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: [
-        // Found by whoever wrote it: what is not JSON, and where.
+        // Invalid JSON, reported with its position.
         ("", "is not JSON", "line 1, column 1: it is empty"), ("  \n", "is not JSON", "line 2, column 1"),
         ("{", "is not JSON", "column 2"), ("strata: {}", "is not JSON", "line 1, column 1"),
         ("{\"strata\":\n{\"id\":}}", "is not JSON", "line 2, column 7"),
@@ -140,7 +139,7 @@ import Testing
         #expect(error?.description.contains(words) == true, "\(error?.description ?? "")")
     }
 
-    /// YAML has its own ideas of numbers and truth; a setting gets what was written.
+    /// YAML has its own rules for numbers and booleans, but a setting gets the text as written.
     @Test func yamlIsTaken() throws {
         let found = try file(
             """

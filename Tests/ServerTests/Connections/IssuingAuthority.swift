@@ -1,4 +1,4 @@
-// Makes certificates for the tests of TLS, good and bad ones, in a folder that goes with the test.
+// Issues valid and invalid certificates for the TLS tests, in a temporary folder.
 import Crypto
 import Foundation
 import SwiftASN1
@@ -18,7 +18,7 @@ struct IssuingAuthority {
         try sign(name, key, days: 30, .isCertificateAuthority(maxPathLength: nil), to: folder.path + "/ca.pem")
     }
 
-    /// Writes a new key and its certificate, over earlier ones of that name.
+    /// Writes a new key and its certificate, replacing earlier ones of that name.
     @discardableResult
     func issue(_ name: String, unit: String = CertificateIdentity.nodeUnit, days: Double = 1) throws -> TLSSettings {
         let files = TLSSettings(

@@ -1,4 +1,4 @@
-// A node says at its start what is wrong with its certificates or its listeners, and keeps good files over bad ones.
+// A node reports bad certificates and unsafe listeners at its start. A reload never replaces good files with bad ones.
 import ArgumentParser
 import Foundation
 import Testing

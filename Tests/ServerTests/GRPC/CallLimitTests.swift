@@ -1,10 +1,10 @@
-// How many calls a client may have under way on one connection: it has to be told, or it takes that there is no limit.
+// The server must announce its limit of concurrent calls per connection, or clients assume that there is none.
 import Testing
 
 @testable import Server
 
 @Suite struct CallLimitTests {
-    /// Of HTTP/2's settings (RFC 9113 §6.5.2).
+    /// The identifier of this HTTP/2 setting (RFC 9113 §6.5.2).
     private static let maxConcurrentStreams: UInt16 = 3
 
     @Test func clientsAreToldHowManyCallsTheyMayMake() async throws {

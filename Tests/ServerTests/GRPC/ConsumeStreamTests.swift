@@ -1,5 +1,5 @@
-// Consuming what is hard to consume: batches that can't be read, compressed ones, a node that is not ready yet, and a
-// node that goes away. A stream that follows ends only with a status that says why.
+// Hard cases of consuming: unreadable batches, compressed batches, a node that is not ready, and a node that stops. A
+// following stream always ends with a status that gives the reason.
 import Broker
 import Cluster
 import Foundation
@@ -18,7 +18,7 @@ import Testing
 @Suite struct ConsumeStreamTests {
     private typealias Client = Strata_V1_LogBroker.Client<LoopbackTransport>
 
-    /// What came, and how it ended.
+    /// The values that a stream delivered, and its error.
     private struct Outcome: Sendable {
         var values: [String] = []
         var error: RPCError?
@@ -66,7 +66,7 @@ import Testing
         return batch.encoded()
     }
 
-    /// Five records claimed, one there, and the checksum holds: what version 21de153 took from clients.
+    /// A batch with a valid checksum that claims five records and holds one. Version 21de153 accepted such batches.
     private static var lying: [UInt8] {
         var bytes = batch(["good, but one of five"])
         bytes.replaceSubrange(23..<27, with: [0, 0, 0, 4])
@@ -172,7 +172,7 @@ import Testing
         }
     }
 
-    /// A node that is told to stop ends the streams that follow with a reason, at once and not after their wait.
+    /// A stopping node ends following streams at once, with a reason. It does not wait for their fetches to time out.
     @Test func followingEndsWithAReasonWhenTheNodeStops() async throws {
         let broker = FakeBroker()
         let server = GRPCServer(
@@ -197,7 +197,7 @@ import Testing
         }
     }
 
-    /// The offsets of another topic of that name are other records: whoever reads on there would skip its first ones.
+    /// A recreated topic has other records. A consumer that continued at its old offset would skip the first ones.
     @Test(arguments: [["c"], ["c", "d", "e"]])
     func aTopicThatIsMadeAnewIsNotReadOn(new: [String]) async throws {
         try await withTopic { client, broker in
@@ -209,7 +209,7 @@ import Testing
             }
             #expect(outcome.values == ["a", "b"])
             #expect(outcome.error?.code == .notFound && outcome.error?.message.contains("was deleted") == true)
-            // The same for a stream that goes on where one ended.
+            // The same holds for a stream that resumes an earlier one.
             for (id, isThere) in [(0, true), (1, false), (2, true)] as [(UInt64, Bool)] {
                 let request = Strata_V1_ConsumeRequest.with {
                     $0.topic = "events"
@@ -253,7 +253,7 @@ import Testing
                 return sizes
             }
             #expect(sizes == [3 * Int(size)])
-            // Nobody waits for ever.
+            // The wait ends after `maxWaitMs`.
             let impatient = try await client.consumeBatches(
                 .with {
                     $0.topic = "events"
@@ -266,14 +266,14 @@ import Testing
         }
     }
 
-    /// Every follower leaves at last; the log is for what somebody should look into.
+    /// Every following consumer disconnects eventually. The log is only for events that need attention.
     @Test func whoStopsFollowingIsNoFailureInTheLog() async throws {
         let lines = LoggedLines()
         let logger = Logger(label: "test") {
             NodeLogHandler(label: $0, format: .json, control: LogLevelControl(.info)) { lines.add($0) }
         }
         let broker = FakeBroker()
-        // Ends when all calls have.
+        // Returns after all calls have ended.
         try await withGRPCServices(broker, operations: GRPCOperations(RequestMetrics(logger: logger))) { port in
             try await withLoopbackClient(port: port) { client in
                 let client = Client(wrapping: client)
@@ -290,7 +290,7 @@ import Testing
         #expect(lines.all.isEmpty, "\(lines.all)")
     }
 
-    /// Where too many consumers wait for one more to be woken, it looks now and then.
+    /// A consumer polls at intervals when the list of waiting consumers is full.
     @Test func aConsumerWithoutAPlaceToWaitDoesNotSpin() async throws {
         try await withTopic { client, broker in
             broker.refuseWaiting()
@@ -304,7 +304,7 @@ import Testing
             }
             try await late
             #expect(outcome.values == ["a"])
-            // However long the machine took: one that spins looks thousands of times.
+            // The bound grows with the elapsed time. A spinning consumer would fetch thousands of times.
             let milliseconds = Int((ContinuousClock.now - start) / .milliseconds(1))
             #expect(broker.fetchCount < 10 + milliseconds / 50)
         }

@@ -42,7 +42,7 @@ func withGRPCServices(
     }
 }
 
-/// Connects to such a port.
+/// Runs `body` with a gRPC client that is connected to a loopback port.
 func withLoopbackClient<Value: Sendable>(
     port: Int, _ body: @Sendable (GRPCClient<LoopbackTransport>) async throws -> Value
 ) async throws -> Value {
@@ -118,7 +118,7 @@ func withLoopbackClient<Value: Sendable>(
         }
     }
 
-    /// As from a server that does not know the call: clients go on without an id.
+    /// A server without this call answers the same, so clients continue without an id.
     @Test func aClusterThatGivesNoProducerIdsAnswersUnimplemented() async throws {
         try await withBroker { client, _ in
             let error = await #expect(throws: RPCError.self) { try await client.initProducer(.init()) }

@@ -1,5 +1,5 @@
-// Consumer groups over loopback, as a generated client sees them: a member's way through a group, refusals with Kafka's
-// numbers, and the coordinator's address from a node that is none.
+// Consumer groups over loopback, as a generated client sees them: a member's life cycle, refusals with Kafka's error
+// codes, and redirects to the coordinator.
 import Cluster
 import ConsumerGroups
 import GRPCCore

@@ -37,7 +37,7 @@ import Testing
                     $0.recordBatch = Data(count: GRPCServerSettings.requestBytesMax)
                 }
                 expectLimit(await #expect(throws: RPCError.self) { _ = try await broker.produce(batch) })
-                // The first answer of a stream has been sent when the message comes.
+                // In a stream, the oversized message follows a valid one.
                 _ = try await broker.createTopic(.with { $0.name = "events" })
                 let error = await #expect(throws: RPCError.self) {
                     try await broker.produceStream { writer in
@@ -52,7 +52,7 @@ import Testing
                     }
                 }
                 expectLimit(error)
-                // The connection serves on.
+                // The connection still works.
                 let small = try await keyValue.put(
                     .with {
                         $0.key = Data([1])

@@ -1,5 +1,5 @@
-// The pipelined produce stream: requests run together, answers find their requests, bounds hold, and the stream ends as
-// it should whoever ends it.
+// The pipelined produce stream: requests run concurrently, answers match their requests, limits hold, and either side
+// can end the stream cleanly.
 import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2

@@ -1,4 +1,4 @@
-// Where a reading stream begins, and that it says so: at an offset, at an end, at a point in time.
+// A consume stream starts at an offset, at either end of the log or at a timestamp, and reports its start offset.
 import Foundation
 import GRPCCore
 import Records

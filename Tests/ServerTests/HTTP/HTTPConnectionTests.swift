@@ -1,6 +1,5 @@
-// What HTTP/1.1 asks of a connection, over real sockets: an answer that ends it arrives whatever the client still
-// sends, bodies are asked for with 100 Continue, HEAD has no body, a request has one Host. And fields and parameters
-// that nobody knows.
+// HTTP/1.1 rules over real sockets: a closing answer arrives even while the client still sends, 100 Continue requests
+// the body, HEAD has no body, and a request has one Host. Unknown fields and parameters are refused.
 import Cluster
 import Foundation
 import KeyValue
@@ -37,8 +36,7 @@ import Testing
         }
     }
 
-    /// Sends bytes on a connection of its own, all of them before anything is read; the answer until the server ends
-    /// it.
+    /// Sends all bytes on a new connection, then reads until the server closes it.
     private func exchange(_ port: Int, _ bytes: [UInt8]) async throws -> String {
         let client = try LoopbackClient(port: port)
         try await client.send(bytes)
@@ -50,7 +48,7 @@ import Testing
         return try await exchange(port, Array("\(head)Content-Length: \(body.utf8.count)\r\n\r\n\(body)".utf8))
     }
 
-    /// Hashes that nobody waits for would keep the others waiting; two that take long keep no request from its answer.
+    /// An abandoned hash must end, or it would delay other hashes. Two slow hashes block no other request.
     @Test func aHashEndsWhenItsClientGoesAwayAndHoldsNobodyBack() async throws {
         let hashes = FakeHashes(isHanging: true)
         try await withServer(hashes: hashes) { port in
@@ -93,7 +91,7 @@ import Testing
         }
     }
 
-    /// Lengths that no request has, or that two readers of one request would understand differently.
+    /// Lengths that are impossible, or that two parsers could read differently.
     @Test(arguments: [
         "Content-Length: 9223372036854775807", "Content-Length: 9223372036854775808",
         "Content-Length: 18446744073709551616", "Content-Length: -1", "Content-Length: +2", "Content-Length: 2x",
@@ -103,7 +101,7 @@ import Testing
     ])
     func aBodyWithoutAClearLengthIsRefusedAndTheListenerGoesOn(fields: String) async throws {
         try await withServer { port in
-            // Behind the head stands what is a request of its own only for who misreads the length.
+            // A parser that misreads the length would see a second request in the body.
             let smuggled = "GET /get?key=smuggled HTTP/1.1\r\nHost: x\r\n\r\n"
             let answer = try await exchange(
                 port,
@@ -145,7 +143,7 @@ import Testing
 
     @Test func aConnectionIsClosedWhenItIsToBeAndKeptElse() async throws {
         try await withServer { port in
-            // HTTP/1.0 ends by itself, whatever the case of the words.
+            // HTTP/1.0 closes by default, and `Connection: close` is case-insensitive.
             let old = try await exchange(port, Array("GET /health HTTP/1.0\r\n\r\n".utf8))
             #expect(old.hasPrefix("HTTP/1.1 200") && old.lowercased().contains("connection: close\r\n"))
             let shouted = try await exchange(
@@ -176,7 +174,7 @@ import Testing
             try await client.send(body)
             #expect(String(decoding: try await client.receive(12), as: UTF8.self) == "HTTP/1.1 200")
             #expect(store.value("a") == Array("b".utf8))
-            // Nothing of these is wanted: the last word comes at once, and the connection ends.
+            // These bodies are not wanted: the final status comes at once, and the connection closes.
             for (line, status) in [("POST /set", "413"), ("POST /nowhere", "404"), ("DELETE /set", "405")] {
                 let answer = try await exchange(port, Array("\(line) \(head)30000000\r\n\r\n".utf8))
                 #expect(answer.hasPrefix("HTTP/1.1 \(status) "), "\(answer)")
@@ -217,7 +215,7 @@ import Testing
         try await withServer { port in
             let answer = try await exchange(port, Array(request.utf8))
             #expect(answer.hasPrefix("HTTP/1.1 400 ") && answer.contains(words), "\(answer)")
-            // Behind others it is answered in its turn.
+            // In a pipeline, the bad request is answered in order.
             let behind = try await exchange(port, Array("GET /health HTTP/1.1\r\nHost: x\r\n\r\n\(request)".utf8))
             let statuses = behind.components(separatedBy: "HTTP/1.1 ").dropFirst().filter { $0.first?.isNumber == true }
                 .map { $0.prefix(3) }

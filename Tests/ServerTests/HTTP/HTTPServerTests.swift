@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    /// One request on a connection of its own; the raw answer.
+    /// Sends one request on a new connection and returns the raw answer.
     private func raw(_ port: Int, _ method: String, _ path: String, _ body: [UInt8]) async throws -> String {
         let client = try LoopbackClient(port: port)
         let head = "\(method) \(path) HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
@@ -160,7 +160,7 @@ import Testing
             let key = String(repeating: "k", count: KeyValueLimits.keyBytesMax + 1)
             var answer = try await ask(port, "POST", "/set", #"{"key":"\#(key)","value":"x"}"#)
             #expect(answer.status == 413)
-            // Refused by its announced length, before a byte of it was taken.
+            // The request is refused by its announced length, before any of its body is read.
             let client = try LoopbackClient(port: port)
             try await client.send(
                 "POST /set HTTP/1.1\r\nHost: localhost\r\nContent-Length: \(HTTPRoutes.bodyBytesMax + 1)\r\n\r\n")
@@ -184,7 +184,7 @@ import Testing
             #expect(answer == Answer(status: 503, body: #"{"status":"unavailable","error":"no leader is known"}"#))
             answer = try await ask(port, "GET", "/status")
             #expect(answer.body.contains(#""leader":"","isLeader":false"#))
-            // It is alive all the same: whoever restarts dead processes must leave it alone.
+            // The node is still alive, so a liveness probe must not restart it.
             #expect(try await ask(port, "GET", "/readyz").status == 503)
             #expect(try await ask(port, "HEAD", "/readyz") == Answer(status: 503, body: ""))
             #expect(try await ask(port, "GET", "/healthz") == Answer(status: 200, body: #"{"status":"ok"}"#))

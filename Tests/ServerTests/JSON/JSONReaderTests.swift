@@ -1,4 +1,4 @@
-// The strict JSON reader: what RFC 8259 allows and nothing else; and whatever the bytes, an answer.
+// The strict JSON reader accepts nothing beyond RFC 8259, and no input makes it trap.
 import Foundation
 import Testing
 
@@ -49,8 +49,7 @@ import Testing
         #expect(failure?.line == 3 && failure?.column == 8)
     }
 
-    /// Changed, cut and joined documents end with a value or a failure; where Foundation takes one, so must this
-    /// reader.
+    /// A mutated document gives a value or a failure. If this reader accepts it, Foundation must accept it too.
     @Test(arguments: 0..<8)
     func anyBytesHaveAnAnswer(seed: Int) throws {
         var state = UInt64(seed) &* 0x9e37_79b9_7f4a_7c15 &+ 1

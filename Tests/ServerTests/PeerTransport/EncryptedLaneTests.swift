@@ -1,5 +1,5 @@
-// The TCP transport under TLS, over real sockets: what waits is bounded, batches arrive in order, an end is reported,
-// and the wrong certificate gets nowhere in either direction.
+// The TCP transport with TLS over real sockets: queues are bounded, batches arrive in order, disconnects are reported,
+// and both sides refuse a wrong certificate.
 import Crypto
 import Foundation
 import Logging

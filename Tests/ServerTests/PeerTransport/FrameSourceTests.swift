@@ -1,4 +1,4 @@
-// The stream of the snapshot lane, cut into frames: memory grows with what has arrived, never with what was announced.
+// Framing of the snapshot lane: memory grows with the bytes received, never with the announced length.
 import Base
 import NIOCore
 import Testing
@@ -7,7 +7,7 @@ import Testing
 @testable import Server
 
 @Suite struct FrameSourceTests {
-    /// A stream that ends, and the most memory that it was asked to fill at once.
+    /// A finite stream that records the largest buffer it was asked to fill.
     private final class Stream {
         private var bytes: ArraySlice<UInt8>
         private(set) var roomMax = 0
@@ -37,7 +37,7 @@ import Testing
         return head
     }
 
-    /// 128 MiB were allocated for whoever announced them.
+    /// Regression: a peer could make the node allocate 128 MiB just by announcing that length.
     @Test func anAnnouncedBatchGetsMemoryAsItArrives() throws {
         let stream = Stream(Self.length(PeerLimits.frameBytesMax) + [UInt8](repeating: 7, count: 1000))
         var source = FrameSource(rest: ByteBuffer()) { stream.read(into: $0) }
@@ -45,7 +45,7 @@ import Testing
         #expect(stream.roomMax <= PeerLimits.frameReservedBytes)
     }
 
-    /// What is longer than the first allocation comes out whole all the same.
+    /// A batch longer than the first allocation still arrives whole.
     @Test(arguments: [1, 4 << 20, (4 << 20) + 1, 9_000_001])
     func longBatchesComeOutWhole(count: Int) throws {
         let frame = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31) | 0x80 }
@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    /// A chunk over the first allocation is a batch: the codec reads it as well.
+    /// A chunk longer than the first allocation is returned as a batch, which the codec decodes.
     @Test(arguments: [700_000, 5_000_000]) func longChunksAreReadToo(count: Int) throws {
         let head = try Self.head(ofChunkOf: count)
         let stream = Stream(Self.length(head.count + count) + head + [UInt8](repeating: 3, count: count))

@@ -1,5 +1,5 @@
-// The control and bulk lanes over a real connection whose other end reads late: what the sending thread writes itself
-// and what it leaves to the event loop must come out whole and in order.
+// The control and bulk lanes over a real connection whose peer reads late. Frames must arrive whole and in order,
+// whether the sending thread or the event loop writes them.
 import Cluster
 import Glibc
 import NIOCore
@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    /// Frames that begin with their number, so that none can take another's place unseen.
+    /// A batch that contains its number, so that reordering is detected.
     private static func batch(_ number: Int, _ count: Int) -> [UInt8] {
         [0xff, UInt8(number % 251)] + [UInt8](repeating: UInt8(100 + number % 13), count: count)
     }
@@ -59,7 +59,7 @@ import Testing
     @Test func bulkIsWholeAndInOrderWhoeverWritesIt() async throws {
         let (near, far) = try await Self.connect()
         let lane = BulkLane(try await LaneWriter(near))
-        // Small ones fill what the connection holds; one is cut in the middle, and the event loop goes on with it.
+        // Small frames fill the socket buffer. One is written partly, and the event loop writes the rest.
         let sizes = (0..<900).map { $0 % 40 == 39 ? 200_000 : 20_000 }
         let batches = sizes.enumerated().map { Self.batch($0, $1) }
         for batch in batches { lane.push(PeerBatch(batch)) }
@@ -68,7 +68,7 @@ import Testing
         defer { reader.stop() }
         let sent = batches.flatMap { $0 }
         #expect(try await Self.until { received.count == sent.count })
-        // Nothing waits any more, and the sending thread writes again itself.
+        // The queue is empty, so the sending thread writes directly again.
         let last = Self.batch(7, 10)
         lane.push(PeerBatch(last))
         #expect(try await Self.until { received.count == sent.count + last.count })
@@ -109,7 +109,7 @@ import Testing
         defer { reader.stop() }
         #expect(try await Self.until { ended.withLock { $0 } })
         #expect(received.bytes.withLock { $0 } == [1, 2, 3])
-        // Writing goes nowhere, and harms nobody.
+        // A push after the end is harmless.
         lane.push(PeerBatch([4]))
     }
 }

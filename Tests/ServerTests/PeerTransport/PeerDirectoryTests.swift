@@ -1,4 +1,4 @@
-// Whom a node lets in, what it says to whom, and how it learns that a member is reached elsewhere.
+// Which peers a node admits, what it discloses to each, and how it learns a member's new address.
 import Cluster
 import Foundation
 import StrataProtocol
@@ -18,7 +18,7 @@ import Testing
             member: Self.members[0], expected: 3, formed: FormedCluster(id: "cluster-id", members: Self.members))
     }
 
-    /// What a member of the cluster, or one that pretends to be one, says first.
+    /// The first handshake message of a member or an impostor.
     private func hello(_ member: Member, cluster: String? = "cluster-id", expected: Int = 3) -> PeerView {
         PeerView(member: member, clusterID: cluster, members: [], expected: expected)
     }
@@ -38,7 +38,7 @@ import Testing
         #expect(directory.hear(hello(Self.member("node22", at: "127.0.0.1:900"))) == nil)
         await changes.next()
         #expect(address("node22") == "127.0.0.1:900" && address("node333") == "127.0.0.1:7")
-        // The record follows; then it moves again, and then back to what the record has.
+        // The membership records the move. Then the member moves again, and back to the recorded address.
         var membership = ClusterMembership(founders: Self.members)
         #expect(
             membership.apply(.move(name: "node22", incarnation: "inc-node22", address: "127.0.0.1:900"), at: 4) == nil)
@@ -48,7 +48,7 @@ import Testing
         #expect(address("node22") == "127.0.0.1:901")
         #expect(directory.hear(hello(Self.member("node22", at: "127.0.0.1:900"))) == nil)
         #expect(address("node22") == "127.0.0.1:900")
-        // What is no address is not dialled.
+        // An invalid address is ignored.
         #expect(directory.hear(hello(Self.member("node22", at: "nowhere"))) == nil)
         #expect(address("node22") == "127.0.0.1:900")
     }
@@ -70,7 +70,7 @@ import Testing
         #expect(directory.addresses.contains { $0 == ("node22", "127.0.0.1:6") })
     }
 
-    /// A copy made while the member ran counts one start more than the member itself.
+    /// A copy of a running member's folder has a start count one higher than the member's.
     @Test func aCopyIsRefusedWhileTheMemberIsHeard() {
         let directory = formed()
         var original = hello(Self.members[1])
@@ -103,7 +103,7 @@ import Testing
             empty.protocolVersion = peerProtocolVersion
             #expect(identity == empty)
             let sentence = try #require(refusal)
-            // Its own name is no news to it.
+            // The refusal may contain the stranger's own name.
             let name = stranger.member.name
             told.insert(name.isEmpty ? "" : sentence.replacingOccurrences(of: name + " is", with: ""))
         }
@@ -143,7 +143,7 @@ import Testing
         #expect(applicant.nodeID.isEmpty && applicant.members.isEmpty)
     }
 
-    /// Both sides show themselves first and say who the others are only then.
+    /// Both sides identify themselves first, and only then name the other members.
     @Test func threeNodesFormAlthoughTheyNameNobodyAtFirst() {
         let nodes = Self.members.map { PeerDirectory(member: $0, expected: 3, formed: nil) }
         var known: Set<[Int]> = []

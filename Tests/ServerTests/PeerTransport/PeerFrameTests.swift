@@ -1,5 +1,4 @@
-// Frames come out as they went in, however the stream was cut on its way, and a length that nobody of ours would send
-// ends the connection instead of filling memory.
+// Frames arrive unchanged however the stream is split. A length over the limit is refused instead of filling memory.
 import Cluster
 import NIOCore
 import StrataProtocol
@@ -75,7 +74,7 @@ import Testing
         #expect(identity { $0.tcpPort = 65_535 }.formRefusal == nil)
     }
 
-    /// A port above 65535 would trap where it is dialled; a member twice would trap where its groups begin.
+    /// A port above 65535 would trap when it is dialled. A duplicate member would trap when the groups start.
     @Test func whatWouldStopThisNodeIsRefused() {
         #expect(identity { $0.tcpPort = 65_536 }.formRefusal != nil)
         #expect(identity { $0.tcpPort = .max }.formRefusal != nil)

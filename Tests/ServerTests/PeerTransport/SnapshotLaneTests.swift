@@ -1,5 +1,5 @@
-// The two ends of the snapshot lane over real sockets: frames come out whole and in order, chunks as chunks; what a
-// peer does not take is bounded; and both threads end when either side wants it.
+// The snapshot lane over real sockets: frames and chunks arrive whole and in order, the queue for a stalled peer is
+// bounded, and both threads end when either side stops.
 import Base
 import Glibc
 import NIOCore
@@ -100,7 +100,7 @@ import Testing
         let rest = try #require(slice)
         let receiver = Self.receiver(far, log, rest: rest)
         defer { receiver.stop() }
-        // A frame of one's own making, for the length belongs to the stream.
+        // Start at byte 4 to skip the socket's length prefix: the stream already contains its lengths.
         let left = Array(stream.readableBytesView)
         var sent = 4
         while sent < left.count + 4 { sent = try near.write(left, sent: sent, waits: true) }
@@ -119,7 +119,7 @@ import Testing
         #expect(sender.dropped >= 85)
         sender.stop()
         #expect(try await Self.until { box.isSet.load(ordering: .relaxed) })
-        // Held until here: a closed end would take everything.
+        // The far end stays open until here, so that the queue fills.
         far.end()
     }
 
@@ -149,7 +149,7 @@ import Testing
         #expect(log.ends.withLock { $0.isEmpty })
     }
 
-    /// The other end of a connection must not notice that it has left its event loop.
+    /// The peer must not notice that the socket was detached from its event loop.
     @Test func aChannelIsLeftWithoutAWord() async throws {
         let group = MultiThreadedEventLoopGroup.singleton
         let (accepted, continuation) = AsyncStream.makeStream(of: FrameSocket.self)
@@ -179,7 +179,7 @@ import Testing
         #expect(try await Self.until { log.ends.withLock { $0 } == ["closed"] })
     }
 
-    /// Both ends of a connection of this machine.
+    /// Both ends of a loopback TCP connection.
     private static func connection() throws -> (FrameSocket, FrameSocket) {
         let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         defer { close(listener) }
@@ -205,7 +205,7 @@ import Testing
     ) throws {
         let (near, far) = try Self.connection()
         near.congestionControl = chosen
-        // Not every kernel has BBR; what it has not, it refuses.
+        // A kernel without BBR refuses the option.
         guard near.congestionControl == chosen else { return }
         near.dontPaceNearPeer()
         #expect(near.congestionControl == kept)

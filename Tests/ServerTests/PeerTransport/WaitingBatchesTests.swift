@@ -1,4 +1,4 @@
-// One heartbeat takes the place of the one before it that waits (issue 15, 7.1); everything else stays, in order.
+// A new heartbeat replaces a queued one (issue 15, 7.1). All other messages stay, in order.
 import Base
 import Raft
 import SegmentedLog

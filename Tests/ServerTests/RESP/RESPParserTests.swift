@@ -1,5 +1,4 @@
-// The parser under seeded random input: commands survive any cutting into pieces, and garbage is refused, never trapped
-// on.
+// The parser under seeded random input: commands survive any split into chunks, and garbage never causes a trap.
 import Base
 import NIOCore
 import Testing
@@ -14,7 +13,7 @@ import Testing
         }
     }
 
-    /// Feeds bytes in random pieces.
+    /// Feeds the bytes in chunks of random size.
     private static func parse(
         _ bytes: [UInt8], _ random: inout SeededRandom
     ) throws(RESPProtocolError) -> [[[UInt8]]] {
@@ -81,7 +80,7 @@ import Testing
         }
     }
 
-    /// Pieces end in the middle of a command, always, so that the buffer is never empty.
+    /// Every chunk ends in the middle of a command, so the buffer is never empty.
     @Test func aStreamThatNeverPausesNeedsNoMoreMemory() throws {
         let command =
             Array("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$100\r\n".utf8) + [UInt8](repeating: 7, count: 100) + [13, 10]

@@ -41,7 +41,7 @@ import Testing
         }
     }
 
-    /// As redis-py sends every pipeline: what is answered as failed must not have been carried out.
+    /// redis-py wraps every pipeline in MULTI and EXEC. A command that is answered with an error must have no effect.
     @Test func aTransactionIsRefusedAsAWhole() async throws {
         try await withServer { port, store in
             let answer = try await exchange(
@@ -52,8 +52,7 @@ import Testing
         }
     }
 
-    /// As clients with a pool do that wait for the answer to MULTI: they never send DISCARD, and use the connection for
-    /// other things.
+    /// Pooled clients that wait for the answer to MULTI never send DISCARD, and then reuse the connection.
     @Test func whoGoesOnAfterARefusedMultiNeedsANewConnection() async throws {
         try await withServer { port, store in
             let client = try LoopbackClient(port: port)
@@ -67,7 +66,7 @@ import Testing
         }
     }
 
-    /// What is sent, and what comes back. With a type, since the compiler would search for one for half a minute.
+    /// Requests and their answers. Without the explicit type, inference takes half a minute.
     private static let conversations: [(String, String)] = [
         ("PING\n", "+PONG\r\n"),
         ("ping hello\r\n", "$5\r\nhello\r\n"),
@@ -350,7 +349,7 @@ import Testing
         store.fail("lost", with: .unknown("the leader changed"))
         store.fail("disk", with: .storage("fsync failed"))
         try await withServer(store) { port, _ in
-            // Each names its request as the log does.
+            // Each error contains the request id that the log uses.
             let name = /\(request [0-9a-f]+\)/
             let busy = try await exchange("SET busy 1\r\nGET disk\r\nPING\r\n", port: port)
                 .replacing(name, with: "#")

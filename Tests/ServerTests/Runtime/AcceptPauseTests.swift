@@ -1,4 +1,4 @@
-// A listener that can't accept because no descriptor is left rests, says so once, and accepts again by itself.
+// A listener that runs out of descriptors pauses, reports that once, and resumes by itself.
 import Cluster
 import Glibc
 import NIOCore
@@ -25,7 +25,7 @@ import Testing
             .bind(host: "127.0.0.1", port: 0).get()
     }
 
-    /// What accepting ran into. Says whether the listener goes on at once.
+    /// Injects an accept error. Returns whether the listener keeps accepting.
     private func fail(_ channel: any Channel, _ code: CInt) async throws -> Bool {
         try await channel.eventLoop.submit {
             channel.pipeline.syncOperations.fireErrorCaught(IOError(errnoCode: code, reason: "accept"))
@@ -40,11 +40,11 @@ import Testing
         #expect(try await fail(channel, code) == false)
         #expect(try await fail(channel, code) == false)
         let port = try #require(channel.localAddress?.port)
-        // Waits in the kernel's queue until the rest is over.
+        // The connection waits in the kernel's queue until the pause ends.
         #expect(try await LoopbackClient(port: port).receiveAll() == "hello")
         let sentences = reports.sentences.withLock { $0 }
         #expect(sentences.count == 1 && sentences[0].hasPrefix("the test listener can't accept connections: "))
-        // What comes after a connection was accepted is another time.
+        // A failure after a successful accept is reported again.
         #expect(try await fail(channel, code) == false)
         #expect(reports.sentences.withLock { $0.count } == 2)
         try await channel.close()

@@ -1,4 +1,4 @@
-// How many files a node may have open, and what it keeps of them for others than its partitions.
+// A node's limit of open files, and the share that it reserves for uses other than partitions.
 import Foundation
 import StrataNode
 import Testing

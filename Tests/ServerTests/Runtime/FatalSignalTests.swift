@@ -1,4 +1,4 @@
-// A reason to end is said once, and the end comes whatever the services do.
+// Only the first fatal error is reported, and the process ends even if its services don't stop.
 import Logging
 import Synchronization
 import Testing

@@ -4,7 +4,7 @@ import Testing
 @testable import Server
 
 @Suite struct MaintenanceWatchTests {
-    /// The host asks once a tick for as long as the node lives. On a thread with the stack of the host's own.
+    /// The host asks on every tick for the node's lifetime. The test's thread has the same stack size as the host's.
     @Test func itMayBeAskedForEver() {
         let answers = WorkerThread.runAll(1, name: "asks") { _ in
             let watch = MaintenanceWatch()

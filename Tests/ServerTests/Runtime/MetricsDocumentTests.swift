@@ -1,4 +1,4 @@
-// Docs/Metrics.md names exactly the metrics that the code exposes: whoever adds one explains it there.
+// Docs/Metrics.md lists exactly the metrics that the code exposes. Document each new metric there.
 import Foundation
 import Testing
 
@@ -6,7 +6,7 @@ import Testing
     private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent()
 
-    /// The names that stand as whole literals in the server's and the engine's code.
+    /// The metric names that appear as whole string literals in the server's and the engine's code.
     private static func exposed() throws -> Set<String> {
         var names: Set<String> = []
         for folder in ["Sources/Server", "Sources/Engine"] {

@@ -1,5 +1,5 @@
-// `node/node.json` with a checksum that holds and members that can't belong together: refused, where it was trusted and
-// ended the process as soon as a group began with them.
+// A `node/node.json` with a valid checksum but an inconsistent member list is refused. It used to be trusted, and the
+// process trapped when a group started.
 import Cluster
 import FileIO
 import Foundation

@@ -1,4 +1,4 @@
-// What a node takes in of producers: bounded, in order, and told at once when it is too much.
+// Admission of produced batches: it is bounded, keeps their order, and refuses an excess at once.
 import Cluster
 import Synchronization
 import Testing
@@ -60,7 +60,7 @@ import Testing
         #expect(seen.refused.withLock { $0.count } == 3, "small ones are counted, too")
     }
 
-    /// When the node stops, each batch is refused as soon as it begins: without one call inside the other.
+    /// On a stopping node each batch ends as soon as it begins. Admitting the next one must not recurse.
     @Test func tensOfThousandsThatEndAsTheyBeginNeedNoStack() {
         let (budget, seen) = (ProduceBudget { 0 }, Seen())
         enter(-1, ProduceBudget.bytesMax, budget, seen)
@@ -77,7 +77,7 @@ import Testing
         #expect(budget.usage == (0, 0))
     }
 
-    /// One that comes while others are being let in does not pass them.
+    /// A batch that arrives while others are being admitted does not overtake them.
     @Test func nobodyPassesThoseThatAreBeingLetIn() {
         let (budget, seen) = (ProduceBudget { 0 }, Seen())
         enter(0, ProduceBudget.bytesMax, budget, seen)

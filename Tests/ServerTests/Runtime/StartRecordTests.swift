@@ -27,7 +27,7 @@ import Testing
         #expect(try StartRecord(folder: "data", fileSystem: disk).peers == peers)
     }
 
-    /// Also one in which a single digit is another.
+    /// The file is missing, empty, malformed, or has one changed digit.
     @Test(arguments: [nil, "", "{", "digit"])
     func aLostCountGoesOnAboveWhatPeersRemember(content: String?) throws {
         let disk = try disk()

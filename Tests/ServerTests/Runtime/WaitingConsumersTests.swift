@@ -1,4 +1,4 @@
-// Consumers that wait for more records are told when their time is over, whatever the store has to do meanwhile.
+// A consumer's wait for records times out even while the store is busy.
 import Broker
 import Cluster
 import FileIO
@@ -15,7 +15,7 @@ import Testing
 @testable import Server
 
 @Suite struct WaitingConsumersTests {
-    /// A disk on which new tables of the store take until the test lets them go.
+    /// A disk that blocks the creation of the store's tables until the test releases it.
     private final class HeldTables: FileSystem {
         private let base = SimulatedFileSystem(seed: 1)
         private let state = Mutex((isArmed: false, isReached: false))
@@ -62,7 +62,7 @@ import Testing
         func canReach(_ peer: NodeID) -> Bool { false }
     }
 
-    /// What a call with a completion came to; nil when nothing did in time.
+    /// The result of a call with a completion handler; nil if none arrives in time.
     private func answer<Value: Sendable>(
         _ call: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
     ) async throws -> Result<Value, RequestError>? {

@@ -1,5 +1,5 @@
-// What `storage repair` and `storage verify` make of a data folder whose identity or registry is gone: nothing is
-// guessed. A node of three whose node.json is missing must not pass for a lone one.
+// `storage repair` and `storage verify` guess nothing when a data folder's identity or registry is missing. A cluster
+// member without node.json must not be mistaken for a single node.
 import ArgumentParser
 import Foundation
 import PosixIO

@@ -34,17 +34,17 @@ final class FakeBroker: BrokerService {
         self.produceMillisecondsMax = produceMillisecondsMax
     }
 
-    /// No consumer finds a place to wait at the end of a partition.
+    /// Makes fetches at the end of a partition return at once, as if too many consumers were waiting.
     func refuseWaiting() { state.withLock { $0.isFull = true } }
 
     var fetchCount: Int { state.withLock { $0.fetches } }
 
-    /// Every produce, fetch and question for offsets fails so; nil mends it.
+    /// Makes every produce, fetch and offsets request fail with `error`; nil ends the failures.
     func fail(with error: RequestError?) {
         state.withLock { $0.failure = error }
     }
 
-    /// Fetches fail so, so many times.
+    /// Makes the next `times` fetches fail with `error`.
     func failFetches(with error: RequestError, times: Int) {
         state.withLock { $0.fetchFailures = Array(repeating: error, count: times) }
     }
@@ -70,12 +70,12 @@ final class FakeBroker: BrokerService {
         }
     }
 
-    /// Nothing is created before so many tries.
+    /// Makes the next `times` topic creations fail.
     func failTopics(times: Int) {
         state.withLock { $0.topicFailuresLeft = times }
     }
 
-    /// Where this broker says that leaders are.
+    /// Sets the leader that this broker reports.
     func setLeader(_ leader: MemberAddress) {
         state.withLock { $0.leader = leader }
     }

@@ -32,7 +32,7 @@ final class FakeStore: KeyValueService {
         self.readMilliseconds = readMilliseconds
     }
 
-    /// Every request for this key fails so.
+    /// Makes every request for this key fail with `error`.
     func fail(_ key: String, with error: RequestError) {
         state.withLock { $0.faults[Array(key.utf8)] = error }
     }
@@ -50,7 +50,7 @@ final class FakeStore: KeyValueService {
     /// The most reads that were in flight together.
     var readsInFlightMost: Int { state.withLock { $0.readsInFlightMost } }
 
-    /// From here on requests are taken and not answered, until `thaw`.
+    /// Queues all further requests unanswered until `thaw`.
     func stall() {
         state.withLock { $0.isStalled = true }
     }
@@ -100,7 +100,7 @@ final class FakeStore: KeyValueService {
         completion(.success(0))
     }
 
-    /// The sessions' numbers that writes came with.
+    /// The session sequence numbers of the writes received.
     var sequences: [WriteSequence] { state.withLock { $0.sequences } }
 
     func get(
@@ -182,9 +182,9 @@ final class FakeNode: NodeStatusService {
         leader: MemberAddress(name: "node1", address: "127.0.0.1:7001"), isLeader: true, isHealthy: true, problem: nil)
 }
 
-/// Hashes of a state that never was.
+/// Answers with made-up hashes.
 final class FakeHashes: StateHashService {
-    /// Keeps what it is asked for open, with the word of the asker on whether it is over.
+    /// If true, requests are never answered, and `hanging` collects their `isOver` callbacks.
     private let isHanging: Bool
     let hanging = Mutex<[@Sendable () -> Bool]>([])
 

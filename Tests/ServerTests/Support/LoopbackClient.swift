@@ -32,7 +32,7 @@ final class LoopbackClient: Sendable {
             }
         }
         guard status == 0 else {
-            // `deinit` closes the socket, here too: a second close would hit whoever has the number by then.
+            // `deinit` closes the socket after this throw too. A second close could hit a reused descriptor.
             throw LoopbackError(description: "connect to port \(port): errno \(errno)")
         }
     }
@@ -63,7 +63,7 @@ final class LoopbackClient: Sendable {
         shutdown(socket, Int32(SHUT_WR))
     }
 
-    /// Reads exactly so many bytes.
+    /// Reads exactly `count` bytes.
     func receive(_ count: Int) async throws -> [UInt8] {
         let bytes = try await receive { $0.count >= count ? 0 : count - $0.count }
         guard bytes.count == count else {
@@ -87,7 +87,7 @@ final class LoopbackClient: Sendable {
         String(decoding: try await receive { _ in 64 * 1024 }, as: UTF8.self)
     }
 
-    /// Reads until `next`, asked with what has arrived, wants no more, or the other side closes.
+    /// Reads until `next` returns 0 or the peer closes. `next` gets the bytes so far and returns how many more to read.
     func receive(_ next: @escaping @Sendable ([UInt8]) -> Int) async throws -> [UInt8] {
         try await blocking { socket in
             var received: [UInt8] = []

@@ -1,4 +1,4 @@
-// What clients say of their traces, and the file that other tools read: OTLP JSON, one object a line.
+// Parsing of `traceparent` headers, and the trace file: OTLP JSON, one object per line.
 import Foundation
 import Testing
 import Tracing
@@ -23,7 +23,7 @@ func withTraceFile(
     }
 }
 
-/// What a client sends that wants its request traced.
+/// The ids that a client sends to have its request traced.
 let exampleTrace = "4bf92f3577b34da6a3ce929d0e0e4736"
 let exampleSpan = "00f067aa0ba902b7"
 let exampleTraceparent = "00-\(exampleTrace)-\(exampleSpan)-01"

@@ -1,4 +1,4 @@
-// What the command line says, and what the program answers with when it says nothing useful.
+// Command-line options and the usage text.
 
 import Raft
 
@@ -12,7 +12,7 @@ let usage = """
     RaftCheck mutants            (their names; any command takes --mutant NAME in a build with RAFT_MUTANTS)
     """
 
-/// What was found, or why nothing could be looked for.
+/// A failed check, or the reason why a check could not run.
 struct CheckError: Error {
     var text: String
     init(_ text: String) { self.text = text }
@@ -39,7 +39,7 @@ struct Options {
     }
 }
 
-/// `--mutant NAME`, as it was given; for processes that go on with the work.
+/// The `--mutant NAME` arguments as given, to pass on to child processes.
 nonisolated(unsafe) private(set) var mutantArguments: [String] = []
 
 /// Plants the bug that `--mutant` names, and takes it out of the command line. Called once, before anything runs.

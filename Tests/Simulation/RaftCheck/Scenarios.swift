@@ -1,4 +1,4 @@
-// The scenario files of a folder against what they say, or rewritten to what is.
+// Checks the scenario files of a folder against their recorded output, or rewrites that output.
 
 import Glibc
 import RaftSimulation

@@ -1,5 +1,5 @@
-// Many seeds on several threads, one seed again, and the seeds that failed once. A failure is made smaller and printed
-// with the command that replays it.
+// Runs many seeds on several threads, replays one seed, or reruns seeds that once failed. A new failure is shrunk and
+// printed with the command that replays it.
 
 import Glibc
 import Raft
@@ -96,7 +96,7 @@ private func requireCoverage(_ sum: Outcome) throws(CheckError) {
 func replay(_ arguments: ArraySlice<String>) throws(CheckError) {
     guard let run = SeedRun(arguments.map { Substring($0) }) else { throw CheckError(usage) }
     noteRunning(run.seed, 0)
-    // A run without an end has failed too.
+    // A run that hangs counts as failed.
     alarm(120)
     do {
         let simulation = try run.simulate()
@@ -106,7 +106,7 @@ func replay(_ arguments: ArraySlice<String>) throws(CheckError) {
     }
 }
 
-/// Every line `seed events [kinds]` of a file; what follows a # is a remark.
+/// Runs each line `seed events [kinds]` of a file. A # starts a comment.
 func checkRegressions(_ options: Options) throws(CheckError) {
     guard let name = options.text("--file"), let file = fopen(name, "r") else {
         throw CheckError("the list of regressions can't be read; name it with --file")
@@ -131,7 +131,7 @@ func checkRegressions(_ options: Options) throws(CheckError) {
     print("\(count) regressions hold")
 }
 
-/// Prometheus text: what a soak did, for Results.
+/// Writes the counts of a soak run as Prometheus text, for the Results folder.
 private func writeMetrics(_ sum: Outcome, _ seconds: Double, to name: String) throws(CheckError) {
     guard let file = fopen(name, "w") else { throw CheckError("\(name) can't be written") }
     defer { fclose(file) }

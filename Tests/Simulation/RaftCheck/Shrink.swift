@@ -1,10 +1,10 @@
-// Makes a failed run smaller: fewer events by halving, then without one kind of fault after the other. Every try is a
-// process of its own, because a broken precondition of the core ends the process.
+// Shrinks a failed run: bisects the number of events, then omits one kind of event at a time. Each attempt runs in its
+// own process, because a failed precondition in the core traps.
 
 import Glibc
 import RaftSimulation
 
-/// What to say about `run`, which failed after `seeds` seeds: the reason and the command that replays it, made smaller.
+/// Shrinks `run`, which failed after `seeds` seeds, and returns a report with the reason and the replay command.
 func verdict(on run: SeedRun, after seeds: Int, _ reason: String) throws(CheckError) -> String {
     let small = try shrunk(run)
     let planted = mutantArguments.isEmpty ? "" : " " + mutantArguments.joined(separator: " ")
@@ -12,7 +12,7 @@ func verdict(on run: SeedRun, after seeds: Int, _ reason: String) throws(CheckEr
         "FAILED seed \(run.seed) after \(seeds) seeds: \(reason)\nreplay: RaftCheck replay \(small.command)\(planted)"
 }
 
-/// `RaftCheck shrink SEED EVENTS SEEDS`: what the trap handler turns the process into.
+/// Runs `RaftCheck shrink SEED EVENTS SEEDS`, which the trap handler executes.
 func shrink(_ words: ArraySlice<String>) throws(CheckError) {
     let words = words.map { Substring($0) }
     guard words.count == 3, let run = SeedRun(Array(words.prefix(2))), let seeds = Int(words[2]) else {
@@ -38,7 +38,7 @@ private func shrunk(_ run: SeedRun) throws(CheckError) -> SeedRun {
     return smallest
 }
 
-/// The fewest events with which it still fails, if fewer never fail where more don't.
+/// Bisects to the fewest events that still fail, assuming that adding events never hides the failure.
 private func halve(_ run: inout SeedRun) throws(CheckError) {
     var low = 0
     while low < run.events {

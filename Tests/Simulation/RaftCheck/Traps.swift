@@ -1,13 +1,12 @@
-// What becomes of a run in which a precondition of the core ends the process: the handler of the signal says which seed
-// ran, and under `seeds` turns the process into one that makes the run smaller. It may do only what a signal handler
-// may: no allocation, no locks, memory that was there before.
+// Handles a trap in the core. The signal handler prints the running seed or, under `seeds`, executes `RaftCheck
+// shrink`. It must be async-signal-safe: no allocation, no locks, only preallocated memory.
 
 import Glibc
 
 private let workersMax = 64
 private let textMax = 24
 
-/// What each worker is at, in memory that is always there.
+/// A worker's progress, kept in preallocated memory.
 private struct Running {
     var seed: UInt64?
     var thread: pthread_t = 0
@@ -20,19 +19,19 @@ nonisolated(unsafe) private let running: UnsafeMutablePointer<Running> = {
     return workers
 }()
 
-/// The command line that makes a run smaller, with room for the numbers at 2 and 4; nil unless under `seeds`.
+/// The shrink command line, with blanks for the numbers at indexes 2 and 4; nil unless under `seeds`.
 nonisolated(unsafe) private var shrinkCommand: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>?
 
 let threadsMax = workersMax
 
-/// The worker of this thread begins with `seed`, or has nothing more to do.
+/// Records the seed that this thread's worker starts; nil when it has finished.
 func noteRunning(_ seed: UInt64?, _ worker: Int) {
     running[worker].thread = pthread_self()
     running[worker].seed = seed
     running[worker].seeds += 1
 }
 
-/// From now on a trap goes on as `RaftCheck shrink`. Call it before the first worker starts.
+/// Makes a trap execute `RaftCheck shrink`. Call it before the first worker starts.
 func shrinksTraps(events: Int) {
     let blank = String(repeating: " ", count: textMax)
     let words = ["RaftCheck", "shrink", blank, "\(events)", blank] + mutantArguments
@@ -74,7 +73,7 @@ func installTrapHandler() {
     }
 }
 
-/// `textMax` digits.
+/// Writes `number` as `textMax` digits with leading zeros.
 private func writeDigits(_ number: UInt64, _ text: UnsafeMutablePointer<CChar>) {
     var rest = number
     for position in (0..<textMax).reversed() {

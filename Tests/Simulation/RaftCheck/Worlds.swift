@@ -1,5 +1,5 @@
-// The bounded worlds on several threads, one world each: states, states per second, and the shortest way to a broken
-// invariant. A world that is not searched to its end proves nothing, so it is a failure unless --states limits it.
+// Searches the bounded worlds, one per thread, and prints the states, the states per second, and the shortest path to a
+// broken invariant. Each search is exhaustive unless --states limits it.
 
 import Glibc
 import RaftSimulation
@@ -31,7 +31,7 @@ func checkWorlds(_ options: Options) async throws(CheckError) {
             let rate = Int(Double(verdict.states) / max(seconds, 0.001))
             let extent = verdict.failure != nil ? "FAILED" : verdict.isComplete ? "complete" : "not all of it"
             print("world '\(name)': \(verdict.states) states, \(extent), depth \(verdict.depth), \(rate) states/s")
-            // Also into a pipe: who watches sees each result when it is there.
+            // Show each result at once, even through a pipe.
             fflush(nil)
         }
     }

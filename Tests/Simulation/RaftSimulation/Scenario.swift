@@ -1,7 +1,6 @@
-// A scenario is a text: commands to a simulated group, one per line, each followed by what came of it, indented.
-// Running it gives the same text with the answers of today, so that a difference is a failed test and a rewrite is a
-// copy. All invariants of the simulation hold here too. Storage finishes only when the scenario says `store` or
-// `settle`.
+// A scenario is a text of commands to a simulated group, one per line, each followed by its indented output. Running it
+// returns the text with this build's output: a test compares the two, and a rewrite saves the new one. All invariants
+// of the simulation are checked. Storage finishes only on `store`, `apply`, `settle` or `wait`.
 
 import Raft
 
@@ -111,8 +110,8 @@ package struct Scenario {
         case "store": try group.sync(node, jobsMax: words.count > 2 ? try number(2) : Int.max)
         case "apply": try apply(group, node)
         case "compact": try group.compact(node)
-        // `crash N commit` says the same: no disk keeps a commit index that was not part of a hard state. `crash N
-        // older` leaves what an older version would have written, which stored none.
+        // `crash N commit` equals `crash N`: a disk keeps a commit index only in a hard state. `crash N older` imitates
+        // an older version, which stored no commit index.
         case "crash":
             group.losePower(node)
             if words.count > 2 && words[2] == "older" { group.nodes[node].disk.hardState.commit = 0 }
@@ -132,7 +131,7 @@ package struct Scenario {
         group.nodes[node].disk.lose(after: last - min(last, count), initial: group.initial)
     }
 
-    /// Applies what is committed. What only waits for the commit of a change to be on disk is stored first.
+    /// Applies committed entries. If they wait for a change's commit index to be durable, syncs and applies again.
     private func apply(_ group: Simulation, _ node: Int) throws {
         try group.apply(node)
         guard let core = group.nodes[node].core, core.applicableIndex < core.commitIndex,
@@ -210,7 +209,7 @@ package struct Scenario {
         }
     }
 
-    /// A message from nowhere: `inject KIND FROM>TO field=value…`.
+    /// `inject KIND FROM>TO field=value…`: delivers a made-up message.
     private func inject(_ group: Simulation) throws {
         let link = words.count > 2 ? words[2].split(separator: ">").compactMap { UInt64($0) } : []
         guard link.count == 2, let kind = Message.Kind.allCases.first(where: { "\($0)" == words[1] })

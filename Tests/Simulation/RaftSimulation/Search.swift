@@ -1,6 +1,5 @@
-// Breadth-first through everything that can happen in a bounded world. The first broken invariant is thus found on a
-// shortest way, which is printed. States are remembered by their 128-bit fingerprints, the same for worlds that differ
-// only in the names of the nodes.
+// Breadth-first search of all states of a bounded world, so the printed path to a broken invariant is a shortest one.
+// Visited states are stored as 128-bit fingerprints, which are equal for worlds that differ only in node names.
 
 import Raft
 
@@ -8,7 +7,7 @@ package struct Search {
     package struct Verdict: Sendable {
         package var states = 0
         package var depth = 0
-        /// False when the limit ended it.
+        /// False when the search stopped at `statesMax`.
         package var isComplete = true
         package var failure: String?
     }
@@ -62,7 +61,7 @@ package struct Search {
     package static func run(_ start: World, statesMax: Int) -> Verdict {
         var verdict = Verdict()
         var seen: Set<Fingerprint> = [start.fingerprint]
-        // What led to each state, to tell the way to a failure.
+        // The predecessor of each state, to reconstruct the path to a failure.
         var parents: [(parent: Int32, event: UInt16)] = [(-1, 0)]
         var level: [(world: World, number: Int32)] = [(start, 0)]
         while !level.isEmpty {

@@ -21,14 +21,14 @@ package struct SeedRun: Sendable {
         }
     }
 
-    /// What replays this run.
+    /// The arguments that replay this run.
     package var command: String {
         let kinds = Simulation.Action.allCases.filter { without.contains($0) }.map { "\($0)" }
         return "\(seed) \(events) \(kinds.joined(separator: ","))"
     }
 
-    /// Runs with faults. From there a minority dies, or else everything heals. Throws ``SimulationFailure`` when an
-    /// invariant breaks or the group does not become live.
+    /// Runs with faults, then checks two continuations: a minority dies, and everything heals. Throws
+    /// ``SimulationFailure`` when an invariant breaks or the group makes no progress.
     package func simulate() throws -> Simulation {
         let simulation = try Simulation(seed: seed)
         try simulation.run(events: events, without: without)

@@ -1,11 +1,10 @@
-// One node of the simulation: a core, the host around it, and a disk. The host keeps to the contract of `RaftCore`: it
-// stages payloads beside `ready.entries`, indexes them when it drains, and hands storage work to a FIFO that finishes
-// when the simulation says so. A crash keeps what was synced and any prefix of the rest; of the commit index only what
-// a hard state carried.
+// One simulated node: a core, its host and a disk. The host follows the contract of `RaftCore`: it stages payloads
+// beside `ready.entries`, indexes them when it drains, and queues storage jobs, which the simulation finishes in order.
+// A crash keeps the synced data and any prefix of the rest. The commit index survives only in a hard state.
 
 import Raft
 
-/// An entry with what stands for its bytes.
+/// An entry whose payload is represented by a number.
 struct SimulatedEntry: Hashable {
     var header: EntryHeader
     var payload: UInt64
@@ -29,7 +28,7 @@ struct SimulatedDisk {
     var baseState: UInt64 = 0
     var baseConfiguration: Configuration
     var log: [SimulatedEntry] = []
-    /// What the log lost, while the member is not whole again.
+    /// The entries that the log lost, until the member has recovered.
     var lost = SimulatedLoss()
 
     var lastIndex: LogIndex { base.index + UInt64(log.count) }
@@ -70,7 +69,7 @@ struct SimulatedDisk {
         return restored
     }
 
-    /// Takes the entries after `index` away, and with all of them the snapshot before them.
+    /// Drops the entries after `index`, and the snapshot too if `index` lies before it.
     mutating func lose(after index: LogIndex, initial: Configuration) {
         for entry in log where entry.header.index > index {
             lost.entries.insert(SnapshotPoint(index: entry.header.index, term: entry.header.term))
@@ -85,7 +84,7 @@ struct SimulatedDisk {
         lost.isUnmarked = true
     }
 
-    /// The entry is here, or was before a loss that a leader has not made good yet.
+    /// Whether the disk has the entry, or had it before a loss that no leader has repaired yet.
     func held(_ index: LogIndex, _ term: Term) -> Bool {
         if holds(index, term) { return true }
         guard lost.isUnmarked || hardState.isRecovering else { return false }
@@ -93,15 +92,15 @@ struct SimulatedDisk {
     }
 }
 
-/// What a disk once had. It counts as a copy until the member votes again: it is one of the few that may be damaged.
+/// Entries that a disk lost. They count as copies until the member votes again, since a minority may be damaged.
 struct SimulatedLoss {
     var entries: Set<SnapshotPoint> = []
     var base: LogIndex = 0
-    /// The evidence of the loss is there, but not yet the mark in the hard state.
+    /// The loss is detectable, but the hard state does not have `isRecovering` set yet.
     var isUnmarked = false
 }
 
-/// One drained turn of storage work.
+/// The storage requests of one drained turn.
 struct StorageJob {
     var snapshot: (point: SnapshotPoint, state: UInt64, configuration: Configuration)?
     var truncateFrom: LogIndex?
@@ -111,12 +110,12 @@ struct StorageJob {
     var afterDurable: [SimulatedMessage] = []
 }
 
-/// Answers for the host's index of drained headers.
+/// Serves the core's log reads from the host's drained entries.
 struct SimulatedReader: LogReader {
     var base: LogIndex
     var entries: ArraySlice<SimulatedEntry>
     var isPending: Bool
-    /// Set when the core asks for what the host can't know.
+    /// Set when the core asks for entries outside the drained range.
     let misuse: Misuse
 
     final class Misuse {
@@ -165,13 +164,13 @@ struct SimulatedNode {
     var jobs: [StorageJob] = []
     var completions: [Input] = []
     var applied: LogIndex = 0
-    /// What the core gave to apply.
+    /// The highest index that the core has released for applying.
     var applicable: LogIndex = 0
     var state: UInt64 = 0
     var incarnation = 0
     var recoveries = 0
     var isPaused = false
-    /// Taken out of service for good: the group removed it.
+    /// Permanently out of service: the group removed the node, or the liveness check killed it.
     var isRetired = false
     /// Time of the next tick and time between ticks, where the simulation has a clock.
     var nextTick = 0
@@ -186,7 +185,7 @@ struct SimulatedNode {
         disk = SimulatedDisk(baseConfiguration: configuration)
     }
 
-    /// It may have acknowledged what its disk has no more.
+    /// Whether the node may have acknowledged entries that its disk has lost.
     var isDamaged: Bool { disk.hardState.isRecovering || disk.lost.isUnmarked }
 
     mutating func step(_ input: Input, _ reader: SimulatedReader) {
@@ -216,7 +215,7 @@ struct SimulatedNode {
         return log[Int(index - base.index - 1)]
     }
 
-    /// Writes a job to the disk. With `torn`, only a part: some first entries, and the hard state or not.
+    /// Writes a job to the disk. A torn write stores only the first `kept` entries, and optionally the hard state.
     mutating func write(_ job: StorageJob, tornAfter kept: Int? = nil, keepsHardState: Bool = true) {
         if let snapshot = job.snapshot {
             disk.log = []

@@ -9,7 +9,7 @@ package struct SimulationFailure: Error, CustomStringConvertible {
     package var description: String
 }
 
-/// What happened over a run, to see that the faults are really met.
+/// Event counts of a run, which show that the faults really occur.
 package struct SimulationCounts: Sendable {
     var elections = 0
     var commits = 0
@@ -49,7 +49,7 @@ package struct SimulationCounts: Sendable {
         ]
     }
 
-    /// What was done to the groups, in sum.
+    /// The total number of injected faults.
     package var faults: Int { crashes + lostJobs + pauses + cutLinks + messagesLost + pendingReads }
 
     package mutating func add(_ other: SimulationCounts) {
@@ -110,7 +110,7 @@ package final class Simulation {
     var nextTransfer = 1
     /// Snapshot transfers that are under way: number, sender and its incarnation, receiver, index.
     var transfers: [(number: Int, sender: Int, incarnation: Int, peer: NodeID, index: LogIndex)] = []
-    /// What left nodes and what clients were told, where somebody wants to read it.
+    /// A record of sent messages and read results; nil turns recording off.
     var journal: [String]?
     var appliesWhenSettling = true
     /// Events so far.
@@ -130,7 +130,7 @@ package final class Simulation {
         drawSettings()
         drawFaults(spares: spares)
         if isContested { contest() }
-        // Every fifth seed, without a draw, so that the others stay what they were.
+        // Chosen by seed instead of a random draw, so that the runs of other seeds stay unchanged.
         if seed % 5 == 1 { weights.append((.lose, 3)) }
         try startAll(count: size + learners.count + spares)
     }
@@ -145,7 +145,7 @@ package final class Simulation {
         try startAll(count: count)
     }
 
-    /// The same simulation once more, to try what follows from here twice.
+    /// Copies a simulation, to try two continuations from the same state.
     package init(copying other: Simulation) {
         seed = other.seed
         random = other.random
@@ -217,8 +217,8 @@ package final class Simulation {
         ]
     }
 
-    /// Every fourth seed is about reads while the leadership is contested: leaders are cut off, paused and asked to go,
-    /// late messages are common, and whoever still believes to lead is asked for reads.
+    /// Every fourth seed tests reads under contested leadership. Leaders are isolated, paused and asked to transfer,
+    /// and reads go to any node that believes it leads.
     var isContested: Bool { seed % 4 == 2 && !calm }
 
     private func contest() {

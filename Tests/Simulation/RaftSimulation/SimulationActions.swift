@@ -44,7 +44,7 @@ extension Simulation {
         }
     }
 
-    /// The first node from `node` on that is up and has work of a kind, so that few events are idle.
+    /// The first running node from `node` on that satisfies `hasWork`, so that few events are idle.
     private func busy(_ node: Int, _ hasWork: (SimulatedNode) -> Bool) -> Int {
         for distance in nodes.indices {
             let candidate = (node + distance) % nodes.count
@@ -54,13 +54,13 @@ extension Simulation {
         return node
     }
 
-    /// Mostly some leader, so that the action has an effect.
+    /// Usually a leader, so that the action has an effect; otherwise `node`.
     func leaderOrAny(_ node: Int) -> Int {
         if percent(20) { return node }
         return nodes.indices.last { nodes[$0].core?.role == .leader && !nodes[$0].isPaused } ?? node
     }
 
-    /// One of those that believe to lead, if there are any.
+    /// A random node that believes it leads, or `node` if there is none.
     private func anyLeader(_ node: Int) -> Int {
         let leaders = nodes.indices.filter { nodes[$0].core?.role == .leader && !nodes[$0].isPaused }
         return leaders.isEmpty ? node : leaders[random.next(in: 0..<leaders.count)]
@@ -90,7 +90,7 @@ extension Simulation {
         settleTransfer(message, isDelivered: !isLost)
     }
 
-    /// Finishes one to three storage jobs with one sync, and lets go what waited for them.
+    /// Finishes one to three storage jobs (up to `jobsMax` when calm) and sends the messages that waited for them.
     func sync(_ node: Int, jobsMax: Int = .max) throws {
         let count = min(nodes[node].jobs.count, calm ? jobsMax : random.next(in: 1..<4))
         if count == 0 || nodes[node].core == nil || nodes[node].isPaused { return }
@@ -112,7 +112,7 @@ extension Simulation {
         if calm || percent(70) { while !nodes[node].completions.isEmpty { try report(node) } }
     }
 
-    /// Tells the core one thing that storage or a transfer finished.
+    /// Reports one completed write or transfer to the core.
     func report(_ node: Int) throws {
         if nodes[node].completions.isEmpty || nodes[node].core == nil || nodes[node].isPaused { return }
         try step(node, nodes[node].completions.removeFirst())
@@ -178,7 +178,7 @@ extension Simulation {
         let other = random.next(in: 0..<nodes.count)
         counts.cutLinks += 1
         if isContested {
-            // A leader with one other node at most, or one direction of a link.
+            // Separate a leader and at most one other node from the rest.
             let leader = leaderOrAny(node)
             for from in cut.indices {
                 for to in cut.indices where (from == leader || from == other) != (to == leader || to == other) {

@@ -5,7 +5,7 @@
 import Raft
 
 struct SimulationChecks {
-    /// What a core was before a step.
+    /// A core's state before a step.
     struct Before {
         var role = Role.follower
         var term: Term = 0
@@ -89,7 +89,7 @@ struct SimulationChecks {
         if node.disk.hardState.term != core.term || node.disk.hardState.vote != core.id {
             throw fail("\(core.id) leads term \(core.term) with its vote not on disk")
         }
-        // Votes that were long under way make a leader of a term that is over; it lacks what later terms committed.
+        // Delayed votes can elect a leader of an outdated term. It may lack entries that later terms committed.
         if let last = committedIn.lastIndex(where: { $0 < core.term }) { try requires(core, committed[last]) }
     }
 
@@ -101,7 +101,7 @@ struct SimulationChecks {
         }
     }
 
-    /// Nobody campaigns who is no voter or has not applied a committed change of the members.
+    /// A candidate must be a voter and must have applied every committed membership change.
     private func mayCampaign(_ core: RaftCore, _ node: SimulatedNode) throws {
         // A snapshot that waits to be drained counts already.
         let configuration = node.ready.snapshot == nil ? node.configuration : node.stagedConfiguration
@@ -109,7 +109,7 @@ struct SimulationChecks {
             throw fail("\(core.id) campaigns and is no voter")
         }
         for entry in node.log where entry.header.kind == .configuration && node.ready.snapshot == nil {
-            // The core may have cut it already, and the log not yet.
+            // The core may have truncated the entry before the host's log did.
             let isThere = core.term(at: entry.header.index) == entry.header.term
             if isThere, entry.header.index > node.applied && entry.header.index <= core.commitIndex {
                 throw fail("\(core.id) campaigns and has not applied the change at \(entry.header.index)")
@@ -188,7 +188,7 @@ struct SimulationChecks {
         states[node.applied] = node.state
     }
 
-    /// A change of the members acts only once its commit is on disk: here, or proven by a later change in the log.
+    /// A membership change takes effect only once its commit is durable: in the hard state, or by a later change.
     func actsBy(_ node: SimulatedNode) throws {
         let index = node.applied
         let isProven = node.disk.log.contains { $0.header.kind == .configuration && $0.header.index > index }
@@ -199,7 +199,7 @@ struct SimulationChecks {
 
     // MARK: Disk
 
-    /// What may only leave once the disk has it.
+    /// Checks that a vote or an acknowledgement is sent only after it is durable.
     mutating func leaving(_ message: Message, _ node: SimulatedNode) throws {
         let disk = node.disk
         switch message.kind {

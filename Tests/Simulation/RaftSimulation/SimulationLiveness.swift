@@ -1,11 +1,11 @@
-// What happens to members for good: logs that lose entries, and the liveness check, in which a minority dies, whatever
-// was going on with the members, and the rest must elect and commit within a bounded time without a hint of its host. A
-// group must never be asked for more than its majorities can give: every configuration that could come to act counts.
+// Permanent faults: logs that lose entries, and the liveness check. In that check a minority dies, even during a
+// membership change, and the rest must elect and commit in bounded time without hints from their hosts. Faults always
+// spare a majority of every configuration that could take effect.
 
 import Raft
 
 extension Simulation {
-    /// Every configuration that a member acts by or may come to act by from what is in some log or on the way.
+    /// Every configuration that is in effect on a member, or could take effect through a log entry or a message.
     var configurationsAhead: [Configuration] {
         var all: [Configuration] = []
         func add(_ configuration: Configuration) {
@@ -35,7 +35,7 @@ extension Simulation {
         return all
     }
 
-    /// A majority, or both of them, is in service and whole, even without `victim`.
+    /// Whether a majority (both, if joint) is in service and undamaged, even without `victim`.
     func hasWholeMajorities(_ configuration: Configuration, without victim: NodeID? = nil) -> Bool {
         let good = nodes.filter { $0.id != victim && !$0.isRetired && !$0.isDamaged }.map(\.id)
         return [configuration.voters, configuration.outgoing].allSatisfy { voters in
@@ -62,8 +62,8 @@ extension Simulation {
 
     // MARK: Liveness
 
-    /// As many nodes as all majorities can do without die for good. The others are up and hear each other; their hosts
-    /// say nothing but the time, and clients ask for a read, as they would anywhere.
+    /// Kills as many nodes as all majorities can spare, then checks for progress. The survivors are connected. They get
+    /// only ticks and one client read each.
     package func loseMinority() throws {
         calm = true
         for from in cut.indices { for to in cut.indices { cut[from][to] = false } }
@@ -80,7 +80,7 @@ extension Simulation {
             try read(node)
         }
         var goal: (index: LogIndex, term: Term)?
-        // Elections under PreVote and split votes, the promise of a lease, a stalled disk; the rest is the margin.
+        // Time for PreVote, split votes, a lease to expire and a stalled disk, plus a margin.
         let ticksMax = settings.lossTicks * 24 + settings.stallTicks
         for tick in 0..<ticksMax {
             for node in nodes.indices { try step(node, .tick) }
@@ -100,7 +100,7 @@ extension Simulation {
         throw SimulationFailure(description: "no leader \(ticksMax) ticks after a minority died: \(summary)")
     }
 
-    /// Out of service for good.
+    /// Takes a node out of service permanently.
     func bury(_ node: Int) {
         nodes[node].core = nil
         nodes[node].isRetired = true

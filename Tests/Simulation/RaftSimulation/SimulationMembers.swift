@@ -4,7 +4,7 @@
 import Raft
 
 extension SimulatedMessage {
-    /// As the receiving host passes it on.
+    /// The input that the receiving host passes to its core.
     var input: Input {
         guard message.kind == .snapshot, let configuration else { return .receive(message) }
         return .receiveSnapshot(message, configuration)
@@ -14,7 +14,7 @@ extension SimulatedMessage {
 extension Simulation {
     // MARK: Changes
 
-    /// What stands for the bytes of a change: the transition, then six bits for each step.
+    /// Encodes a change as a payload: the transition, then six bits for each step.
     func encode(_ change: ConfigurationChange) -> UInt64 {
         var payload = UInt64(change.transition.rawValue)
         for (position, step) in change.steps.enumerated() {
@@ -43,12 +43,12 @@ extension Simulation {
         let isLeave = nodes[node].configuration.isJoint && percent(80)
         let transition: [ConfigurationChange.Transition] = [.automatic, .automatic, .implicit, .explicit]
         let change = isLeave ? .leave : ConfigurationChange(steps, transition: transition[random.next(in: 0..<4)])
-        // Nobody makes a configuration whose majorities need members that have no vote.
+        // Skip a configuration whose majorities would need damaged or retired members.
         if let next = try? nodes[node].configuration.applying(change), !hasWholeMajorities(next) { return }
         try propose(node, change)
     }
 
-    /// Why it was refused, or nil.
+    /// Proposes a change. Returns the reason if it is refused.
     @discardableResult
     func propose(_ node: Int, _ change: ConfigurationChange) throws -> ConfigurationRefused? {
         guard nodes[node].core != nil, !nodes[node].isPaused else { return nil }
@@ -67,7 +67,7 @@ extension Simulation {
         return refused
     }
 
-    /// The host reached a change: its own bookkeeping and the core's must agree.
+    /// Applies a change and checks that the host and the core agree on the configuration.
     func applyChange(_ node: Int, _ change: ConfigurationChange) throws {
         try checks.actsBy(nodes[node])
         if let next = try? nodes[node].configuration.applying(change) {
@@ -101,7 +101,7 @@ extension Simulation {
 
     // MARK: Calm
 
-    /// The host sees that the leader's node is gone or leads no more, and wakes who sleeps.
+    /// Wakes a follower whose leader is down or no longer leads, as its host would.
     func wakeOrphan(_ node: Int) throws {
         guard let core = nodes[node].core, core.role == .follower, let leader = core.leader else { return }
         let other = nodes[Int(leader.rawValue) - 1].core

@@ -1,19 +1,18 @@
-// A bounded world of three cores, their disks and the messages on the way, as one value: what can happen next, and the
-// invariants after it. Elections come at any moment; disks finish late or, in a crash, not at all. Links either keep
-// their order, as connections do, with a number of messages dropped and repeated, or keep nothing: then any message may
-// arrive at any time or never. Worlds must have equal fingerprints exactly when nothing that follows could tell them
-// apart, up to the names of the nodes.
+// A bounded world of three cores, their disks and the messages in flight, as one value, with its possible events and
+// its invariants. Elections start at any moment; writes finish late or are lost in a crash. Ordered links drop and
+// repeat a limited number of messages. On unordered links any message may arrive at any time or never. Two worlds must
+// have equal fingerprints exactly when no later event could tell them apart, up to the names of the nodes.
 
 package import Raft
 
 package struct World: Hashable, Sendable {
-    /// How often what may happen.
+    /// How often each kind of event may happen.
     package struct Budget: Hashable, Sendable {
         package var termMax: Term = 2
         package var proposals = 0
         package var campaigns = 3
         package var crashes = 0
-        /// Of links that keep their order; others drop whatever they like.
+        /// For ordered links only. Unordered links may leave any message undelivered.
         package var drops = 0
         package var repeats = 0
         package var changes = 0
@@ -62,7 +61,7 @@ package struct World: Hashable, Sendable {
         var diskState = HardState()
         var jobs: [Job] = []
 
-        /// What can be said of it without a name; the lowest 16 bits are free.
+        /// A summary of the node that does not depend on node names. The lowest 16 bits are free.
         var mark: UInt64 {
             var votes: UInt64 = core.vote == nil ? 0 : core.vote == core.id ? 1 : 2
             if diskState.vote != nil { votes += 4 }
@@ -80,7 +79,7 @@ package struct World: Hashable, Sendable {
         }
     }
 
-    /// Each node is kept apart, so that worlds share those in which they don't differ.
+    /// Stores each node in its own buffer, so that worlds share unchanged nodes (copy-on-write).
     struct Nodes: RandomAccessCollection, MutableCollection, Hashable, Sendable {
         private var cells: [[Node]]
 
@@ -104,7 +103,7 @@ package struct World: Hashable, Sendable {
     private let initial: Configuration
     private let change: ConfigurationChange
     private var committed: [EntryHeader] = []
-    /// By entry: the term of the leader that committed it. Leaders of later terms must have it, older ones may not.
+    /// The term in which each entry was committed. Leaders of later terms must have the entry; earlier ones need not.
     private var committedIn: [Term] = []
     /// By term.
     private var leaders: [NodeID?]
@@ -142,7 +141,7 @@ package struct World: Hashable, Sendable {
             }
             if !nodes[node].jobs.isEmpty { events.append(.sync(node)) }
             if budget.crashes > 0 { events.append(.crash(node)) }
-            // What is applied matters to changes of the members only.
+            // Applying matters only for membership changes.
             if !change.isLeave && nodes[node].core.applicableIndex > nodes[node].core.appliedIndex {
                 events.append(.apply(node))
             }
@@ -164,7 +163,7 @@ package struct World: Hashable, Sendable {
     func after(_ event: Event) throws -> World {
         var next = self
         try next.perform(event)
-        // Without crashes nobody can tell how late a disk is, up to the order of messages.
+        // Without crashes a late sync only reorders messages, so sync at once.
         if budget.crashes == 0 {
             while let node = next.nodes.firstIndex(where: { !$0.jobs.isEmpty }) { try next.sync(node) }
         }
@@ -177,18 +176,18 @@ package struct World: Hashable, Sendable {
 
     private func isSameLink(_ a: Message, _ b: Message) -> Bool { a.from == b.from && a.to == b.to }
 
-    /// True for a message that its receiver will ignore, now and for ever: to drop it at once leaves out nothing but
-    /// detours. While crashes are left, a term counts only once it is on disk.
+    /// Whether the receiver will always ignore the message, so that dropping it at once hides no behavior. While
+    /// crashes remain in the budget, a term counts only once it is on disk.
     private func isSpent(_ message: Message) -> Bool {
         let node = Int(message.to.rawValue) - 1
         let known = nodes[node].core.term
         let term = budget.crashes > 0 ? min(known, nodes[node].diskState.term) : known
         let isOfTerm = message.term == term && term == known
         switch message.kind {
-        // Of an older term it is answered, and tells a commit index.
+        // Even a vote request of an older term is answered, and it carries a commit index.
         case .vote: return false
         case .voteResponse:
-            // A refusal that tells a commit index is heard by followers too.
+            // Followers also use the commit index in a refusal.
             if message.reject && message.commit > nodes[node].core.commitIndex { return message.term < term }
             return message.term < term || (isOfTerm && nodes[node].core.role != .candidate)
         case .appendResponse, .heartbeatResponse:
@@ -197,8 +196,8 @@ package struct World: Hashable, Sendable {
         }
     }
 
-    /// The same for worlds that differ only in the names of the nodes, as far as they start as equals: the nodes are
-    /// named in the order of what tells them apart; where nothing does, every order is tried and the least print taken.
+    /// Equal for worlds that differ only in the names of nodes that started as equals. Nodes are renamed in the order
+    /// of their `mark`. For ties, every order is tried and the smallest fingerprint is used.
     var fingerprint: Fingerprint {
         guard change.isLeave && initial.voters.count == nodes.count else { return fingerprint([0, 1, 2, 3]) }
         let marks = nodes.indices.map(mark)
@@ -215,7 +214,7 @@ package struct World: Hashable, Sendable {
 
     private static let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]]
 
-    /// What can be said of a node without a name.
+    /// The node's name-independent summary, including its counts of messages in flight.
     private func mark(_ node: Int) -> UInt64 {
         let id = nodes[node].core.id
         var mark = nodes[node].mark
@@ -379,7 +378,7 @@ package struct World: Hashable, Sendable {
         if nodes[node].core.commitIndex > before { try checkCommit(node, from: before) }
     }
 
-    /// The network is a list by link, in order of sending, or a set in one order.
+    /// Adds a message. An ordered network is sorted by link, then by time of sending; an unordered one is a sorted set.
     private mutating func send(_ message: Message) {
         if isOrdered {
             let link = message.from.rawValue << 8 | message.to.rawValue

@@ -1,5 +1,5 @@
-// The same histories under many option sets, both engines, all disks and all allocators: every answer is that of a
-// sorted map. STRATA_HISTORY_SEED sets the first seed, STRATA_HISTORIES how many follow it.
+// Runs the same histories with many option sets, both engines, all disks and all allocators. Every answer must match a
+// sorted map. STRATA_HISTORY_SEED sets the first seed, and STRATA_HISTORIES the number of seeds.
 import Base
 import FileIO
 import Glibc
@@ -36,12 +36,12 @@ import UringIO
         return Array(first..<first + (number("STRATA_HISTORIES") ?? count))
     }()
 
-    /// Every value of every option beside random values of the others, so that each pair meets sooner or later.
+    /// Combines option values at random, so that every pair of values occurs given enough seeds.
     private static func setups(_ engine: StorageEngineKind, _ random: inout SeededRandom) -> [Setup] {
         let backends = Backend.allCases.filter { $0 != .uring || hasUring }
         let count = engine == .lsm ? 12 : 6
         return (0..<count).map { number in
-            // Each list is walked from a random place on.
+            // Cycles through the values, with a random shift half of the time.
             func pick<Value>(_ values: [Value], _ random: inout SeededRandom) -> Value {
                 values[(number + random.below(2) * random.below(values.count)) % values.count]
             }
@@ -90,13 +90,13 @@ import UringIO
     @Test(arguments: StorageEngineKind.allCases, seeds) func everySetupGivesTheSameAnswers(
         engine: StorageEngineKind, seed: UInt64
     ) throws {
-        // The hash log's histories without order are given to both.
+        // Both engines run the unordered history. Only the LSM tree runs the ordered one.
         for isOrdered in engine == .lsm ? [true, false] : [false] {
             let history = try History(seed: seed, count: Self.steps, isOrdered: isOrdered)
             let expected = Model.transcript(of: history)
             var random = SeededRandom(seed: seed ^ 0x5E7)
             var hashes: Set<UInt64> = []
-            // Without order there is less to differ in.
+            // The LSM tree runs the unordered history with only three setups, because less can differ.
             let setups = Self.setups(engine, &random)
             for setup in isOrdered || engine == .hashlog ? setups : Array(setups.prefix(3)) {
                 let note = "STRATA_HISTORY_SEED=\(seed), ordered \(isOrdered), \(setup)"

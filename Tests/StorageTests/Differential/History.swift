@@ -1,4 +1,4 @@
-// A history from a seed: what is done to a store and what is asked of it, without a word about how the store is set up.
+// A seeded sequence of writes, reads and maintenance steps, independent of the store's options.
 import Base
 import FileIO
 
@@ -8,10 +8,10 @@ enum HistoryStep {
     case write(WriteBatch, WriteDurability)
     case get([UInt8])
     case scan(from: [UInt8], to: [UInt8]?, limit: Int)
-    /// Moves of an iterator, over the present or over the snapshot of that number.
+    /// Moves an iterator over the current state, or over the snapshot at the given position.
     case walk(from: [UInt8], to: [UInt8]?, snapshot: Int?, moves: [Move])
     case takeSnapshot
-    /// Of that number; the ones behind it move up.
+    /// Drops the snapshot at this position. Later snapshots shift down by one.
     case dropSnapshot(Int)
     case flush
     case maintain(Int)
@@ -31,7 +31,7 @@ struct History {
     private var random: SeededRandom
     private var snapshots = 0
 
-    /// - Parameter isOrdered: with what only an engine that keeps an order has: iterators, snapshots, range deletes.
+    /// - Parameter isOrdered: includes iterators, snapshots and range deletes, for an engine that keeps keys in order.
     init(seed: UInt64, count: Int, isOrdered: Bool) throws {
         self.seed = seed
         random = SeededRandom(seed: seed)

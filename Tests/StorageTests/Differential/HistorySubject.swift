@@ -1,17 +1,16 @@
-// Those who live through a history: a store, however it is set up, and a sorted map. Each answer becomes a line of
-// numbers and bytes; equal transcripts are equal answers.
+// Runs a history against a store or a sorted map. Each answer is encoded as bytes, so that transcripts can be compared.
 import FileIO
 import Testing
 
 @testable import Storage
 
-/// What was answered to one step.
+/// The answer to one step.
 typealias HistoryAnswer = [[UInt8]]
 
 private let nothing: [UInt8] = [0xEE]
 
 extension Model {
-    /// The transcript that is right.
+    /// Returns the expected answers.
     static func transcript(of history: History) -> [HistoryAnswer] {
         var model = Model()
         var held: [Model] = []
@@ -34,7 +33,7 @@ extension Model {
     }
 
     private static func walk(_ all: [KeyValue], _ moves: [HistoryStep.Move]) -> HistoryAnswer {
-        // Nil: on no entry, from which only an absolute move leads back.
+        // Nil means that the iterator is invalid. Only a seek makes it valid again.
         var place: Int?
         func firstPlace(from key: [UInt8]) -> Int {
             all.firstIndex { !$0.key.lexicographicallyPrecedes(key) } ?? all.count

@@ -1,5 +1,5 @@
-// The hash log on a disk that loses power, fails, fills and flips bits: what was called flushed is there, the rest is a
-// prefix of the log, and no damaged byte ever becomes an answer.
+// Tests the hash log on a disk that loses power, fails, fills up or flips bits. The store holds a prefix of the log,
+// including all data reported as flushed, and never returns damaged bytes.
 import Base
 import FileIO
 import SimulatedIO
@@ -26,8 +26,8 @@ import Testing
         try HashLogStoreTests.open(system, HashLogStoreTests.options { $0.fileBytes = 1200 }, at: folder)
     }
 
-    /// Applies entries up to `last` with flushes and merges between, as far as the disk lets it.
-    /// - Returns: the newest position that the store called flushed.
+    /// Applies entries, with flushes and merges in between, until `last` or a disk failure.
+    /// - Returns: the newest position that the store reported as flushed.
     private static func run(_ system: SimulatedFileSystem, upTo last: Int) -> LogPosition {
         var flushed = LogPosition.zero
         do {

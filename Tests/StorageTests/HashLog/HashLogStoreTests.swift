@@ -1,5 +1,5 @@
-// The hash log as its owner sees it: against a plain map, through flushes, merges and reopenings, with the log replayed
-// from where the store says it must be.
+// Compares the hash log with a plain map through flushes, merges and restarts. After a restart, the log is replayed
+// from the store's flushed position.
 import Base
 import FileIO
 import Memory
@@ -107,7 +107,7 @@ import Testing
         try Self.checkAll(store, model, "seed \(seed), end")
         try store.flush()
         try Self.settle(store)
-        // Deletes that may still hide something are not alive and not in the way either.
+        // Range deletes may have to stay on disk, so the dead share is checked only without them.
         #expect(withRanges || store.occupancy.deadShare < 0.6, "seed \(seed): \(store.occupancy)")
         try Self.checkAll(store, model, "seed \(seed), merged")
         store.close()
@@ -161,7 +161,7 @@ import Testing
         try store.flush()
         try Self.settle(store)
         #expect(store.count == 0)
-        // The file being appended to is not merged; all others held nothing.
+        // The active file is never merged. The other files held no live data.
         #expect(try system.files(in: Self.folder, suffix: ".data").count <= 2)
         store.close()
         #expect(try Self.open(system).scan(from: [], to: nil, limit: 10).isEmpty)
@@ -239,7 +239,7 @@ import Testing
                 index.remove(slot)
                 model[hash] = nil
             } else {
-                // Few low bits, so that probes collide.
+                // Clear the low bits, so that probes collide.
                 let hash = random.next() & 0xffff_ffff_ffff_ff00
                 try index.reserve(1)
                 index.insert(

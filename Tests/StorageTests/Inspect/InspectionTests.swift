@@ -1,5 +1,5 @@
-// The tools against damage that the tests made: verification names the file, dumps go up to the damage, salvage saves
-// the rest, and none of them changes a byte of what it reads.
+// Tests the inspection tools on damaged stores. Verification names the file, dumps stop at the damage, and salvage
+// saves the rest. No tool changes its input.
 import FileIO
 import Memory
 import SegmentedLog
@@ -96,7 +96,7 @@ import Testing
         let saved = try Self.salvaged(system, engine)
         #expect(saved.count > 150 && saved.count < model.values.count + 1)
         for (key, value) in saved {
-            // A delete may be what was lost.
+            // A deleted key may reappear if its delete was lost.
             if let right = model.values[key] { #expect(value == right) }
         }
         #expect(try Self.snapshot(system) == before)

@@ -1,18 +1,17 @@
-// What the killed writer puts into the store, known from a seed, a thread and a number alone, so that the process that
-// kills it can judge what is left.
+// The killed writer's data depends only on a seed, a thread and a write number, so its parent can verify the store.
 
-/// Write `number` of a thread (from 1) puts its value under one of a ring of keys and its number under the thread's
-/// key.
+/// Each thread numbers its writes from 1. A write puts a value under the next key of the thread's ring, and puts its
+/// number under the thread's `newestKey`.
 public enum KilledContent {
-    /// Keys of each thread that hold values.
+    /// The number of keys in each thread's ring.
     public static let ring = 256
 
-    /// An acknowledgement: thread, durability, number.
+    /// The size of an acknowledgement: thread, durability and write number.
     public static let acknowledgementBytes = 16
 
     public static func newestKey(_ thread: Int) -> [UInt8] { Array("newest/\(thread)".utf8) }
 
-    /// Of thread 3: from `keyPrefix(3)` to `keyPrefix(4)`.
+    /// For example, the keys of thread 3 lie between `keyPrefix(3)` and `keyPrefix(4)`.
     public static func keyPrefix(_ thread: Int) -> [UInt8] { Array("ring/\(thread)/".utf8) }
 
     public static func key(_ thread: Int, slot: Int) -> [UInt8] {
@@ -26,7 +25,7 @@ public enum KilledContent {
             let half = (word ^ word >> 30) &* 0xbf58_476d_1ce4_e5b9
             return half ^ half >> 27
         }
-        // Most are small; some fill blocks of the log, a few need several.
+        // Most values are small. Some have a few kilobytes, and one in 200 has 70 KB.
         let draw = mix() % 200
         let count = draw == 0 ? 70_000 : draw < 10 ? 3000 + Int(mix() % 3000) : Int(mix() % 300)
         let first = mix()
@@ -42,7 +41,7 @@ public enum KilledContent {
     }
 }
 
-/// How a writer is started: its command line, both ways.
+/// The writer's options, convertible to and from its command line.
 public struct KilledWriterOptions: Sendable, CustomStringConvertible {
     public var folder: String
     /// `lsm` or `hashlog`.
@@ -51,7 +50,7 @@ public struct KilledWriterOptions: Sendable, CustomStringConvertible {
     public var threads: Int
     public var segmentBytes: Int
     public var memtableBytes: Int
-    /// Every so many writes of a thread are asked for with durability `power`; 0: none is.
+    /// Every nth write of a thread uses durability `power`; 0 means never.
     public var powerEvery: Int
 
     public init(

@@ -1,5 +1,5 @@
-// A process that writes known content into a store and says on its output which writes were acknowledged, until
-// somebody kills it. A part of the storage tests: nobody else starts it.
+// A helper process of the storage tests. It writes known content into a store and reports each acknowledged write on
+// standard output until it is killed.
 public import FileIO
 import Glibc
 import IOBackend
@@ -47,7 +47,7 @@ enum KilledWriter {
         }
     }
 
-    /// One write of few bytes: the pipe takes all of it or the process is dead.
+    /// Reports one write. A pipe write this small is atomic.
     private static func acknowledge(_ thread: Int, _ durability: WriteDurability, _ number: Int) {
         var record = (UInt32(thread), UInt32(durability == .power ? 1 : 0), UInt64(number))
         let written = Glibc.write(1, &record, KilledContent.acknowledgementBytes)
@@ -103,7 +103,7 @@ extension KilledWriterOptions {
         return options
     }
 
-    /// POSIX, or what STRATA_IO names; on io_uring lone operations go through the ring too.
+    /// The backend named by STRATA_IO, POSIX by default. With io_uring, single operations use the ring too.
     public var disk: any FileSystem {
         var options = UringOptions()
         options.batchMin = 1

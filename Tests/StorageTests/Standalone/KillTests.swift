@@ -1,6 +1,6 @@
-// A child process writes, its parent kills it at any moment, a hundred times. The oracle is a pipe, outside of
-// everything the store keeps: what was acknowledged is there, at most the write that was on its way comes on top, and
-// nothing is missing in between.
+// A child process writes, and its parent kills it at a random moment, 100 times. The child reports acknowledged writes
+// through a pipe, independently of the store. The store must hold all of them, without gaps, plus at most one
+// unacknowledged write per thread.
 import Base
 import FileIO
 import Glibc
@@ -13,10 +13,10 @@ import Testing
 @Suite struct KillTests {
     /// STRATA_KILL_ROUNDS sets another number.
     private static let rounds = getenv("STRATA_KILL_ROUNDS").flatMap { Int(String(cString: $0)) } ?? 100
-    /// After so many kills a new store is begun, with other options.
+    /// The number of kills before the test starts a new store with other options.
     private static let roundsPerStore = 10
     private static let lifeMicrosecondsMax = 30_000
-    /// For its first acknowledgement, on a machine with much else to do.
+    /// The time-out for the first acknowledgement, generous for a busy machine.
     private static let startMicrosecondsMax = 20_000_000
 
     @Test func aKilledWriterLosesNothing() throws {
@@ -34,7 +34,7 @@ import Testing
             for round in first..<min(first + Self.roundsPerStore, Self.rounds) {
                 let note = "seed \(seed), round \(round), \(options)"
                 let life = random.below(Self.lifeMicrosecondsMax)
-                // Now and then while it opens the store; mostly in the middle of writing.
+                // One kill in five may hit while the child opens the store. The others hit while it writes.
                 let isEarly = random.below(5) == 0
                 let acknowledged = try Self.runAndKill(options, afterMicroseconds: life, isEarly: isEarly, note)
                 let found = try Self.check(options, newest, acknowledged, note)
@@ -67,7 +67,7 @@ import Testing
         var bytes: [UInt8] = []
         var deadline = now() + (isEarly ? life : startMicrosecondsMax)
         var isCounting = isEarly
-        // The pipe is emptied meanwhile, so that the writer never waits for it.
+        // Keep draining the pipe, so that the writer never blocks on it.
         while now() < deadline {
             var poller = pollfd(fd: ends[0], events: Int16(POLLIN), revents: 0)
             _ = poll(&poller, 1, Int32((deadline - now() + 999) / 1000))
@@ -82,9 +82,9 @@ import Testing
         while waitpid(pid, &status, 0) < 0, errno == EINTR {}
         // The pipe outlives the writer.
         while read(ends[0], &bytes) {}
-        // A writer that ended by itself has said why.
+        // A writer that failed by itself has printed the reason.
         #expect(status & 0x7F == SIGKILL, "\(note): status \(status)")
-        // Every write outlives the process.
+        // Writes of either durability survive a killed process.
         var acknowledged = [Int](repeating: 0, count: options.threads)
         for start in stride(from: 0, to: bytes.count, by: KilledContent.acknowledgementBytes) {
             try #require(start + KilledContent.acknowledgementBytes <= bytes.count, "\(note): half a word")
@@ -133,7 +133,7 @@ import Testing
         return time.tv_sec * 1_000_000 + time.tv_nsec / 1000
     }
 
-    /// The writer's executable lies beside the tests'. It dies with its parent: by the signal of the broken pipe.
+    /// Starts the writer, whose executable is next to the test binary. If the parent dies, SIGPIPE ends the writer.
     private static func spawn(_ options: KilledWriterOptions, output: Int32) -> pid_t? {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)

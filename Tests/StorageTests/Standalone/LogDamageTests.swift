@@ -1,6 +1,5 @@
-// A store's log as the store itself wrote it, cut at every byte and flipped at every byte, then opened: what comes back
-// is a prefix or an error, never wrong data, and after damage never less than what was durable; and the store that goes
-// on behind it loses nothing in the next power cut.
+// Cuts or flips a store's log at every byte, then opens the store. The result is a prefix or an error, never wrong
+// data, and a flip never silently loses a durable write. The reopened store loses nothing in the next power cut.
 import FileIO
 import Memory
 import SimulatedIO
@@ -108,7 +107,7 @@ import Testing
         let whole = sample.files[place].bytes
         let end = try #require(whole.lastIndex { $0 != 0 })
         for cut in stride(from: 0, through: end + 1, by: Self.step) {
-            // Behind the cut nothing, or the zeros of reserved space.
+            // After the cut, the file either ends or has the zeros of reserved space.
             for rest in [0, whole.count - cut] {
                 let bytes = whole[..<cut] + [UInt8](repeating: 0, count: rest)
                 _ = try sample.open(place, with: Array(bytes), "cut \(cut), \(rest) zeros")

@@ -1,5 +1,5 @@
-// What the writers of a store are told when its log fails: a sync that fails under many of them, and a disk that fills
-// up at every place of a run. What is left after reopening is exactly what was acknowledged.
+// Tests the errors that writers get when the store's log fails: a sync fails while many writers wait, or the disk fills
+// up at any point of a run. The reopened store holds the acknowledged writes.
 import FileIO
 import Memory
 import SimulatedIO
@@ -37,8 +37,8 @@ import Testing
         try store.scan(from: [], to: nil, limit: .max).map(\.key)
     }
 
-    /// One writer is held in its sync until the others are on their way; then that sync, the mark that follows it or
-    /// the write of the next group fails.
+    /// One writer blocks in its sync until the others have arrived. Then that sync, the sync marker after it, or the
+    /// write of the next group fails.
     @Test(arguments: [
         (FileIOError.Operation.sync, 0, false), (FileIOError.Operation.write, 0, true),
         (FileIOError.Operation.write, 1, true),
@@ -72,7 +72,7 @@ import Testing
         let doorkeeper: @Sendable () -> Void = {
             gated.waitUntilSomebodyWaits()
             while arrived.load(ordering: .acquiring) <= others { sleepMilliseconds(1) }
-            // Those who arrived are about to queue; whoever has not yet is told a little later.
+            // Give the writers time to queue. A writer that is not queued yet gets its error later.
             sleepMilliseconds(20)
             system.failNext(operation: operation, reason: .device, after: after, pathSuffix: ".log")
             gated.open()
@@ -99,7 +99,7 @@ import Testing
         again.close()
     }
 
-    /// After a failed sync readers still see what the device has not; what is replayed from that must be made durable.
+    /// After a failed sync, the page cache holds data that the device lacks. Recovery must make that data durable.
     @Test(arguments: 1...8) func whatIsReadAfterAFailedSyncIsNotLostLater(seed: Int) throws {
         let system = SimulatedFileSystem(seed: UInt64(seed))
         var store = try Self.open(system)
@@ -109,7 +109,7 @@ import Testing
         system.failNext(operation: .sync, reason: .device, pathSuffix: ".log")
         #expect(throws: StorageError.self) { try store.write(Self.batch(3), durability: .power) }
         store.close()
-        // Only the process begins again; the machine goes on.
+        // Restart only the process, so the page cache survives.
         store = try Self.open(system)
         let found = try Self.keys(store)
         #expect(found.starts(with: [paddedKey(1)]))
@@ -121,7 +121,7 @@ import Testing
         store.close()
     }
 
-    /// The disk is full at every place of a run; space comes back, and writing goes on where it stood.
+    /// The disk fills up at every point of a run. Writing continues once there is space again.
     @Test(arguments: [WriteDurability.process, .power]) func spaceEndsAnywhere(level: WriteDurability) throws {
         for capacity in stride(from: 33 << 10, to: 330 << 10, by: Self.capacityStep) {
             let system = SimulatedFileSystem(seed: UInt64(capacity))
@@ -130,7 +130,7 @@ import Testing
             var acknowledged: [Int] = []
             var refusals = 0
             for number in 1...60 {
-                // Some are longer than a file of the log.
+                // Some values are larger than a log segment.
                 let bytes = number % 20 == 0 ? 40_000 : number % 7 * 700
                 do {
                     try store.write(Self.batch(number, valueBytes: bytes), durability: level)

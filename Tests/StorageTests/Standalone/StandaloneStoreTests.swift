@@ -1,5 +1,5 @@
-// The store with its own log, under crashes: what was acknowledged as durable is there, the rest is a prefix; a failed
-// sync ends writing; many threads' writes all arrive.
+// Tests the store with its own log. After a crash it holds a prefix of the writes, including all durable ones. A failed
+// sync makes it read-only. Concurrent writes all arrive.
 import Base
 import FileIO
 import Memory
@@ -29,7 +29,7 @@ import Testing
         try StandaloneStore.open(directory: folder, fileSystem: system, options: options(engine))
     }
 
-    /// Write `number` puts its number under one key, and under a second of its own.
+    /// Stores `number` under the key "newest", and a 700-byte value under a key made from `number`.
     private static func batch(_ number: Int) throws -> WriteBatch {
         var batch = WriteBatch()
         try batch.put(key: bytes("newest"), value: paddedKey(number))
@@ -45,8 +45,8 @@ import Testing
         return newest
     }
 
-    /// Writes up to `last`, every so many of them durable.
-    /// - Returns: the newest that was acknowledged as durable.
+    /// Writes up to `last`; every `step`th write is durable.
+    /// - Returns: the newest write that was acknowledged as durable.
     private static func run(
         _ system: SimulatedFileSystem, _ engine: StorageEngineKind, upTo last: Int, durableEvery step: Int = 3,
         _ note: String
@@ -89,7 +89,7 @@ import Testing
         #expect((30..<1000).contains(cut))
     }
 
-    /// Logs that nobody synced follow each other: what a power cut leaves is a prefix over all of them.
+    /// Long runs of unsynced writes span several log segments. A power cut must leave a prefix across all of them.
     @Test(arguments: [1000, 97], 1...8) func unsyncedLogsLeaveAPrefix(step: Int, seed: Int) throws {
         let note = "durable every \(step), seed \(seed)"
         let system = SimulatedFileSystem(seed: UInt64(seed))
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    /// Mapped or written: the same bytes.
+    /// Memory-mapped and ordinary writes produce the same bytes.
     @Test func everyWayOfWritingGivesTheSameLog() throws {
         let folder = TemporaryFolder.make()
         defer { try? RealDisk.fileSystem.removeTree(folder) }
@@ -131,7 +131,7 @@ import Testing
             let system = SimulatedFileSystem(seed: 3)
             let store = try Self.open(system)
             try store.write(Self.batch(1), durability: level)
-            // The next log finds no space.
+            // There is no space for the next log segment.
             system.capacityBytes = 60 << 10
             var newest = 1
             let error = #expect(throws: StorageError.self) {
@@ -157,7 +157,7 @@ import Testing
             let system = SimulatedFileSystem(seed: 2)
             let store = try Self.open(system)
             try store.write(Self.batch(1), durability: .power)
-            // An unsynced record makes the next durable one a write and a sync of their own.
+            // After an unsynced record, the next durable write needs a separate sync.
             try store.write(Self.batch(2), durability: .process)
             system.failNext(operation: operation, reason: .device, after: 0, pathSuffix: ".log")
             #expect(throws: StorageError.self) { try store.write(Self.batch(3), durability: .power) }

@@ -1,9 +1,9 @@
-// What the storage tests do to the simulated disk, in words.
+// File helpers for storage tests on the simulated disk.
 import FileIO
 import SimulatedIO
 
 extension SimulatedFileSystem {
-    /// Replaces a file's content as if it had always been so.
+    /// Replaces a file's content durably.
     func setBytes(_ path: String, _ bytes: [UInt8]) throws {
         let file = try open(path, .createOrOpen)
         try file.truncate(to: 0)
@@ -14,7 +14,7 @@ extension SimulatedFileSystem {
 
     func bytes(_ path: String) throws -> [UInt8] { try readFile(path) ?? [] }
 
-    /// Paths of the files in a folder whose names end so.
+    /// Returns the paths of the files in `folder` whose names end with `suffix`.
     func files(in folder: String, suffix: String = "") throws -> [String] {
         try list(folder).filter { $0.hasSuffix(suffix) }.map { folder + "/" + $0 }
     }

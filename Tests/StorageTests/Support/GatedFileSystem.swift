@@ -1,11 +1,11 @@
-// A disk whose syncs of logs can be held back, so that a test can let writers gather behind one that is being served.
+// A file system that can block log syncs, so that a test can queue writers behind the one that is syncing.
 import FileIO
 import Glibc
 import Synchronization
 
 func sleepMilliseconds(_ milliseconds: Int) { usleep(UInt32(milliseconds * 1000)) }
 
-/// Hands every call to the disk below; while it is closed, whoever syncs a log waits.
+/// Forwards every call to another file system. While the gate is closed, syncs and durable writes of logs block.
 final class GatedFileSystem: FileSystem {
     private let below: any FileSystem
     fileprivate let gate = Gate()

@@ -28,7 +28,7 @@ func paddedKey(_ number: Int) -> [UInt8] {
     return [UInt8](repeating: 48, count: 16 - digits.count) + digits
 }
 
-/// An ordered map that is right because it is simple.
+/// A simple ordered map, the reference for the stores.
 struct Model {
     var values: [[UInt8]: [UInt8]] = [:]
 

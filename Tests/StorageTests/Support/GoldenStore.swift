@@ -1,6 +1,5 @@
-// The stores whose files are kept in Tests/Fixtures: a short history that uses every kind of record, and how each
-// format is written from it. A change here needs new golden files; a change of a format needs a new version and the old
-// files kept.
+// Builds the stores in Tests/Fixtures from a short history that uses every kind of record. A change here needs new
+// golden files. A format change needs a new version, and the old files must be kept.
 import FileIO
 import Memory
 import SimulatedIO
@@ -9,16 +8,16 @@ import Testing
 @testable import Storage
 
 enum GoldenStore: String, CaseIterable {
-    /// Trees whose tables differ in how blocks are packed, and one whose index has parts.
+    /// LSM trees with each kind of block compression, and one with a partitioned index.
     case tree, treeLZ4, treeZstd, treeParts
     /// A stand-alone store's log in front of an empty tree.
     case log
     case hashLog
 
-    /// Folders of the store below its own that hold files.
+    /// The store's subfolders that hold files.
     var folders: [String] { self == .log ? ["store", "log"] : [""] }
 
-    /// Two libraries may pack the same bytes in different ways.
+    /// False for compressed stores, because different library versions may produce different bytes.
     var isSameEveryTime: Bool { self != .treeLZ4 && self != .treeZstd }
 
     static let batches: [WriteBatch] = (try? makeBatches()) ?? []
@@ -67,7 +66,7 @@ enum GoldenStore: String, CaseIterable {
         return files.sorted { $0.name < $1.name }
     }
 
-    /// Without the zeros that logs are given ahead of time.
+    /// Removes the preallocated zeros at the end of a log.
     private static func trimmed(_ bytes: [UInt8]) -> [UInt8] {
         let end = (bytes.lastIndex { $0 != 0 } ?? -1) + 1
         return bytes.count - end < 4096 ? bytes : Array(bytes[..<((end + 7) / 8 * 8)])
@@ -82,7 +81,7 @@ enum GoldenStore: String, CaseIterable {
             options.blockBytes = 512
         }
         let store = try LSMStoreTests.open(system, options, at: "data")
-        // Keeps older versions.
+        // The snapshots keep older versions in the tables.
         var held: [Snapshot] = []
         for (number, batch) in Self.batches.enumerated() {
             _ = try store.apply(batch, at: LogPosition(index: UInt64(number + 1), term: 2))
@@ -123,13 +122,13 @@ enum GoldenStore: String, CaseIterable {
         return options
     }
 
-    /// Puts golden files where the store was.
+    /// Copies golden files into the store's folder.
     func place(_ files: [(name: String, bytes: [UInt8])], in system: SimulatedFileSystem) throws {
         for folder in folders { try system.createDirectory(folder.isEmpty ? "data" : "data/" + folder) }
         for file in files { try system.setBytes(path(of: file.name), file.bytes) }
     }
 
-    /// Where a golden file stood.
+    /// Returns a golden file's path within the store.
     func path(of name: String) -> String {
         for folder in folders where !folder.isEmpty && name.hasPrefix(folder + "-") {
             return "data/\(folder)/\(name.dropFirst(folder.count + 1))"

@@ -8,7 +8,7 @@ func runThreads(_ bodies: [@Sendable () -> Void]) {
     _ = WorkerThread.runAll(bodies.count, name: "test") { bodies[$0]() }
 }
 
-/// Counts what went wrong on other threads, where `#expect` has no test to report to.
+/// Collects failures from other threads, where `#expect` has no test to report to.
 final class Failures: Sendable {
     private let messages = Mutex<[String]>([])
     func add(_ message: String) { messages.withLock { $0.append(message) } }
