@@ -117,7 +117,7 @@ struct Setting: Hashable, Sendable {
     static let snapshotRate = Setting(
         "snapshot", "rate", kind: .number(1...UInt64(Int64.max), unit: "bytes a second"), standard: "134217728",
         isReloadable: true,
-        help: "Bytes a second at which a node that lags further is sent files.")
+        help: "Bytes a second at which each group sends snapshots to nodes that lag too far.")
     static let featureLevel = Setting(
         "feature", "level", kind: .number(1...UInt64(Int64.max), unit: "level"), standard: "the newest it knows",
         help: "How far this node lets the cluster's feature level rise; keep the old one while you may want to go back "
