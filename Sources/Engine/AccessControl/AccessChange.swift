@@ -44,7 +44,7 @@ public enum AccessChange: Hashable, Sendable {
         guard !AccessLimits.isName(name) else { return }
         throw AccessError(
             .invalid,
-            "the \(what) is not usable; take 1 to \(AccessLimits.nameBytesMax) letters, digits, '.', '_', '-' or '@', "
+            "the \(what) is not usable; use 1 to \(AccessLimits.nameBytesMax) letters, digits, '.', '_', '-' or '@', "
                 + "and begin with a letter or a digit")
     }
 

@@ -75,7 +75,7 @@ public struct AccessTable: Hashable, Sendable {
         case .bootstrap(let name, let password):
             store(User(id: index, name: name, password: password, roles: [Role.admin.name], tokens: []))
         case .addUser(let name, let password, let roles):
-            try require(usersByName[name] == nil, "user \(name) exists already; change it, or take another name")
+            try require(usersByName[name] == nil, "user \(name) exists already; change it, or use another name")
             try require(
                 usersByName.count < AccessLimits.usersMax,
                 "a cluster has at most \(AccessLimits.usersMax) users; remove one first")
@@ -107,7 +107,7 @@ public struct AccessTable: Hashable, Sendable {
         case .removeRole(let name):
             _ = try existing(roles: [name])
             if let holder = holders(of: name).map(\.name).min() {
-                throw AccessError(.conflict, "user \(holder) has the role \(name); take it from all users first")
+                throw AccessError(.conflict, "user \(holder) has the role \(name); remove it from all users first")
             }
             rolesByName[name] = nil
         }

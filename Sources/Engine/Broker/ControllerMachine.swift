@@ -142,7 +142,7 @@ public final class ControllerMachine: StateMachine {
         guard after.partitionCount <= max(most, held) else {
             return .invalid(
                 .tooManyPartitions,
-                "a cluster has at most \(most) partitions, and there are \(held); take fewer for topic \(name), or "
+                "a cluster has at most \(most) partitions, and there are \(held); use fewer for topic \(name), or "
                     + "delete topics")
         }
         let fullest = after.replicasOnFullestNode
@@ -226,7 +226,7 @@ extension BrokerLimits {
         guard allowed, !name.isEmpty, name.utf8.count <= topicNameBytesMax, name != ".", name != ".." else {
             return .invalid(
                 .invalidTopicName,
-                "topic name \"\(name)\" is not usable; take 1 to \(topicNameBytesMax) letters, digits, '.', '_' or '-'")
+                "topic name \"\(name)\" is not usable; use 1 to \(topicNameBytesMax) letters, digits, '.', '_' or '-'")
         }
         guard partitions >= 1, partitions <= most else {
             return .invalid(.invalidPartitions, "a topic has 1 to \(most) partitions, not \(partitions)")

@@ -90,7 +90,7 @@ final class ProduceBudget: Sendable {
         case .begins: begin()
         case .waits: break
         case .refused:
-            refuse(.unavailable("too many batches wait on this node already; slow down"))
+            refuse(.unavailable("too many batches are waiting on this node; slow down"))
         }
     }
 
@@ -119,7 +119,7 @@ final class ProduceBudget: Sendable {
     func expire(now: UInt64) {
         while let late = state.withLock({ $0.removeFirst { $0.deadline <= now } }) {
             late.refuse(
-                .unavailable("more batches come in than this node gets onto its disk and its peers'; slow down"))
+                .unavailable("batches arrive faster than this node can store and replicate them; slow down"))
         }
     }
 }

@@ -91,7 +91,7 @@ extension ReplicatedBroker: TopicAdministration {
             guard let member = all.member(named: node) else {
                 let names = all.members.map(\.member.name).joined(separator: ", ")
                 return completion(
-                    .failure(.invalid(.membership, "\(node) is no member; the members are \(names)")))
+                    .failure(.invalid(.membership, "\(node) is not a member; the members are \(names)")))
             }
             if !replicas.contains(member.member.id) { replicas.append(member.member.id) }
         }
@@ -165,7 +165,7 @@ extension BrokerLimits {
         guard topic == TopicRecord.consumerGroups else { return nil }
         return .invalid(
             .invalidTopicName,
-            "topic \(topic) is kept for consumer groups; use another one, or `groups` to look at them")
+            "topic \(topic) is reserved for consumer groups; use another one, or `groups` to look at them")
     }
 }
 

@@ -104,7 +104,7 @@ public struct SnapshotFolder: Sendable {
             guard let manifest = SnapshotManifest(fileBytes: bytes) else {
                 throw FileIOError(
                     operation: .read, path: path, reason: .other,
-                    detail: "it is no whole manifest; restore this folder from a backup")
+                    detail: "it is not a valid manifest; restore this folder from a backup")
             }
             return manifest
         } catch {

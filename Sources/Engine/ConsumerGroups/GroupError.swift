@@ -84,7 +84,7 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
         case .unreleasedInstanceID(let member, let instance):
             "member \(member) is already in the group, but not as instance \(instance); leave first"
         case .fencedInstanceID(let instance, let member):
-            "instance \(instance) now belongs to member \(member); give two processes two instance ids"
+            "instance \(instance) now belongs to member \(member); give each process its own instance id"
         case .invalidGroup(let reason):
             "the group's name is invalid: \(reason)"
         case .groupNotEmpty(let group, let members):

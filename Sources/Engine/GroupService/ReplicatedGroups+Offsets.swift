@@ -118,7 +118,7 @@ extension NamedOffset {
         // Such an offset is negative in Kafka's protocol, or comes from an underflow in a client.
         guard offset <= Int64.max else {
             throw RequestError(
-                .invalidRequest("\(topic)-\(partition) can't go on at offset \(offset); give one from 0 on"))
+                .invalidRequest("\(topic)-\(partition) can't resume at offset \(offset); give 0 or more"))
         }
         let place =
             topicID == 0

@@ -132,7 +132,7 @@ extension KeyValueLimits {
                 .valueTooLong, "the value has \(value.count) bytes; at most \(valueBytesMax) are allowed")
         }
         if key.starts(with: reservedPrefix) {
-            return .invalid(.reservedKey, "keys that begin with 00 FF \"strata\" 00 are the store's own; take another")
+            return .invalid(.reservedKey, "keys that begin with 00 FF \"strata\" 00 are reserved; use another key")
         }
         return nil
     }

@@ -69,7 +69,7 @@ extension GroupOpener {
     private static func gap(between state: SnapshotPoint?, and log: SegmentedLog) -> String? {
         guard let state else {
             return log.firstIndex == 1
-                ? nil : "its log begins at entry \(log.firstIndex), and the state of before is missing"
+                ? nil : "its log begins at entry \(log.firstIndex), and the earlier state is missing"
         }
         if log.firstIndex > state.index + 1 {
             return "its state ends at entry \(state.index) and its log begins at \(log.firstIndex): an older copy of "

@@ -110,7 +110,7 @@ struct GroupOpener: Sendable {
 
     private func stateRemedy(_ files: GroupFiles) -> String {
         hasPeers(files)
-            ? ", or remove this member from the cluster and add it anew with an empty data folder"
+            ? ", or remove this member from the cluster and add it again with an empty data folder"
             : ", or accept what is lost with: Server storage repair --accept-loss \(files.title) --data "
                 + "\(options.directory)"
     }
@@ -176,7 +176,7 @@ struct GroupOpener: Sendable {
             "\(files.title): the machine went down before all records were on disk; "
                 + (record.isRecovering
                     ? "the replica has no vote until it has caught up"
-                    : "it has no other replica and goes on behind entry \(log.lastIndex)"))
+                    : "it has no other replica and continues after entry \(log.lastIndex)"))
     }
 
     func openLog(of files: GroupFiles, floor: LogFloor?) throws(SegmentedLogError) -> SegmentedLog {

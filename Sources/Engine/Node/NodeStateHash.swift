@@ -133,7 +133,7 @@ public final class NodeStateHash: StateHashService {
     private func admit(_ completion: (Result<GroupStateHash, RequestError>) -> Void) -> Bool {
         guard pending.add(1, ordering: .relaxed).newValue <= Self.pendingMax else {
             pending.subtract(1, ordering: .relaxed)
-            completion(.failure(.unavailable("\(Self.pendingMax) hashes are being made or wait already; try again")))
+            completion(.failure(.unavailable("\(Self.pendingMax) hashes are already running or queued; try again")))
             return false
         }
         return true

@@ -51,7 +51,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
     ) {
         guard let target = members.current.member(named: name) else {
             let names = members.current.members.map(\.member.name).joined(separator: ", ")
-            return completion(.failure(.invalid(.membership, "\(name) is no member; the members are \(names)")))
+            return completion(.failure(.invalid(.membership, "\(name) is not a member; the members are \(names)")))
         }
         guard target.role == .voter else {
             return completion(.failure(.invalid(.membership, "\(name) is a learner and can't lead; promote it first")))

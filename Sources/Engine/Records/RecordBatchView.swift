@@ -144,14 +144,14 @@ public struct RecordBatchView: Sendable {
         }
         let batch = UnsafeRawBufferPointer(rebasing: raw[..<byteCount])
         guard batch.bigEndian(BatchField.checksum, as: UInt32.self) == batch.batchChecksum() else {
-            throw RecordsError(.checksum, "the batch's CRC-32C does not hold; send it again")
+            throw RecordsError(.checksum, "the batch's CRC-32C does not match; send it again")
         }
         let count = batch.bigEndian(BatchField.recordCount, as: Int32.self)
         let lastOffsetDelta = batch.bigEndian(BatchField.lastOffsetDelta, as: Int32.self)
         guard count >= 1, count - 1 == lastOffsetDelta else {
             throw RecordsError(
                 .invalidRecord,
-                "the batch claims \(count) records and last offset delta \(lastOffsetDelta); encode the batch anew")
+                "the batch claims \(count) records and last offset delta \(lastOffsetDelta); encode the batch again")
         }
         return Header(
             byteCount: byteCount, baseOffset: batch.bigEndian(BatchField.baseOffset),

@@ -159,7 +159,7 @@ struct RecordCheck {
     }
 
     private static func wrong(_ what: String) -> RecordsError {
-        RecordsError(.invalidRecord, "the record batch contradicts itself: \(what); encode the batch anew")
+        RecordsError(.invalidRecord, "the record batch contradicts itself: \(what); encode the batch again")
     }
 }
 
@@ -175,7 +175,7 @@ extension RecordBatchView {
             guard count <= bytesMax / RecordLimits.recordBytesMin else {
                 throw RecordsError(
                     .invalidRecord,
-                    "the record batch claims \(count) records in \(raw.count) bytes; encode the batch anew")
+                    "the record batch claims \(count) records in \(raw.count) bytes; encode the batch again")
             }
             var check = codec == .none ? RecordCheck(records) : RecordCheck(try RecordChunks(codec, records))
             try check.run(count: count, baseTimestamp: baseTimestamp)
@@ -196,7 +196,7 @@ extension RecordBatchView {
     /// Rejects broker-only and unsupported attributes. Accepting them would imply guarantees that the broker lacks.
     private func checkAttributes() throws(RecordsError) {
         func refuse(_ what: String) -> RecordsError {
-            RecordsError(.notAllowed, "\(what); send the batch without")
+            RecordsError(.notAllowed, "\(what); send the batch without it")
         }
         guard RecordCodec(rawValue: compression) != nil else { throw unknownCodec }
         if usesAppendTime { throw refuse("the batch claims the broker's time of append, which only a broker gives") }

@@ -91,7 +91,7 @@ final class RecordChunks {
     }
 
     fileprivate static func damaged(_ why: String) -> RecordsError {
-        RecordsError(.compressed, "the compressed records can't be decompressed: \(why); encode the batch anew")
+        RecordsError(.compressed, "the compressed records can't be decompressed: \(why); encode the batch again")
     }
 }
 

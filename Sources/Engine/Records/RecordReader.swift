@@ -46,7 +46,7 @@ public struct RecordReader: Sendable {
         let (index, start) = (index, position)
         guard index < batch.count else {
             guard position == content.count else {
-                throw RecordsError(.invalidRecord, "bytes follow the last record; encode the batch anew")
+                throw RecordsError(.invalidRecord, "bytes follow the last record; encode the batch again")
             }
             return nil
         }
@@ -94,7 +94,7 @@ public struct RecordReader: Sendable {
     }
 
     private static func wrong(_ what: String) -> RecordsError {
-        RecordsError(.invalidRecord, "\(what); encode the batch anew")
+        RecordsError(.invalidRecord, "\(what); encode the batch again")
     }
 }
 

@@ -54,7 +54,7 @@ public enum DamagedFolder {
             throw SegmentedLogError(
                 .incomplete,
                 "\(copiesMax) damaged copies are kept beside it (\(infix)1 and so on): move one elsewhere, "
-                    + "and order again",
+                    + "and try again",
                 path: folder)
         }
         return kept

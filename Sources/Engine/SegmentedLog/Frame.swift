@@ -113,7 +113,7 @@ extension FrameHeader {
         if magic == 0 { return .blank }
         if magic != frameMagic { return .invalid("no frame begins here") }
         if get(44, UInt32.self) != strata_crc32c(0, source, 44) {
-            return .invalid("the header's checksum does not hold")
+            return .invalid("the header's checksum does not match")
         }
         guard let kind = FrameKind(rawValue: get(4, UInt8.self)) else {
             return .unknown("frame kind \(get(4, UInt8.self))")
@@ -157,7 +157,7 @@ struct LogEnd: Hashable, Sendable {
         guard header.index == lastIndex &+ 1 else { return "index \(header.index) follows index \(lastIndex)" }
         guard header.term >= lastTerm else { return "term \(header.term) follows term \(lastTerm)" }
         guard header.baseOffset == nextOffset else {
-            return "base offset \(header.baseOffset) stands where \(nextOffset) is due"
+            return "base offset \(header.baseOffset) was found instead of \(nextOffset)"
         }
         guard header.kind.takesOffsets ? header.recordCount > 0 || header.kind == .gap : header.recordCount == 0 else {
             return "a frame of kind \(header.kind) claims \(header.recordCount) records"

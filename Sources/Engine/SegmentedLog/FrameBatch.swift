@@ -137,7 +137,7 @@ public struct FrameBatch: Sendable {
             let payloadCount = Int(header.payloadCount)
             guard rest.count - FrameHeader.byteCount >= payloadCount else { return "a payload is cut short" }
             guard strata_crc32c(0, base + FrameHeader.byteCount, payloadCount) == checksum else {
-                return "a payload's checksum does not hold"
+                return "a payload's checksum does not match"
             }
             // The first frame may have any index. The log checks it when the batch is appended.
             var next =

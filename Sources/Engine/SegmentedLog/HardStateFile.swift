@@ -156,7 +156,7 @@ public final class HardStateFile: Sendable {
         }
         guard let newest = slots.max(by: { $0.sequence < $1.sequence }) else {
             throw SegmentedLogError(
-                .corruption, "neither slot of the term and vote holds", path: path, offset: 0)
+                .corruption, "neither slot of the term and vote is valid", path: path, offset: 0)
         }
         return (newest, slots.count == 2 && slots[0].record == slots[1].record)
     }

@@ -53,7 +53,7 @@ struct SegmentScanner {
                 // The window holds at least a header, so it has a base.
                 strata_crc32c(0, $0.baseAddress! + start, Int(header.payloadCount))
             }
-            if actual != checksum { return .bad("a payload's checksum does not hold", isUnknown: false) }
+            if actual != checksum { return .bad("a payload's checksum does not match", isUnknown: false) }
             framePosition = position
             position += UInt64(header.frameByteCount)
             return .frame(header)

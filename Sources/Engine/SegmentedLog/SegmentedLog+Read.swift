@@ -148,7 +148,7 @@ extension SegmentedLog {
                     if !batch.isEmpty { return true }
                     throw SegmentedLogError(
                         .corruption,
-                        "index \(header.index) stands where \(index) is due; fetch this log from the peers again",
+                        "index \(header.index) found instead of \(index); fetch this log from the peers again",
                         path: plan.path, offset: scanner.framePosition)
                 }
                 switch choose(header) {

@@ -105,7 +105,7 @@ struct LogOpening {
     ) throws(SegmentedLogError) {
         guard let floor, let first = segments.first, let last = segments.last else { return }
         guard last.head.lastIndex >= floor.head else {
-            throw incomplete("the segment that begins behind entry \(floor.head) is missing or empty")
+            throw incomplete("the segment that begins after entry \(floor.head) is missing or empty")
         }
         if floor.index == 0 { return }
         guard last.end.lastIndex >= floor.index else {
@@ -189,7 +189,7 @@ struct LogOpening {
         }
         if let next, scan.segment.end != next {
             throw corruption(
-                "it ends at index \(scan.segment.end.lastIndex), but the next segment begins behind \(next.lastIndex)",
+                "it ends at index \(scan.segment.end.lastIndex), but the next segment begins after \(next.lastIndex)",
                 stem + ".log", scan.segment.byteCount)
         }
         try SegmentedLog.writeIndex(scan.segment, fileSystem)
@@ -211,7 +211,7 @@ struct LogOpening {
                 "\(scan.bad ?? "a frame is missing"), yet the marker at byte \(proof.position) says that entries up to"
                     + " \(proof.marker.index) were durable", path, end)
         }
-        let reason = scan.bad ?? "bytes follow that are no frame"
+        let reason = scan.bad ?? "bytes follow that are not a frame"
         try checkFloor(of: closed + [scan.segment], bad: rest.dirtyEnd == nil ? nil : reason)
         let torn = rest.dirtyEnd.map {
             SegmentedLog.TornTail(path: path, offset: end, byteCount: $0 - end, reason: reason)

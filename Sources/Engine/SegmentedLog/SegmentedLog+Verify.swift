@@ -141,7 +141,7 @@ extension LogOpening {
             result.findings.append(
                 .init(
                     severity: .corruption, path: path, offset: 0,
-                    message: "begins behind index \(head.lastIndex), but the segment before ends at"
+                    message: "begins after index \(head.lastIndex), but the segment before ends at"
                         + " \(previous.lastIndex)"))
         }
         result.newestHead = head.lastIndex
@@ -156,7 +156,7 @@ extension LogOpening {
             result.findings.append(
                 .init(
                     severity: isTorn ? .tornTail : .corruption, path: path, offset: end,
-                    message: scan.bad ?? "bytes follow that are no frame"))
+                    message: scan.bad ?? "bytes follow that are not a frame"))
             if !isTorn { return nil }
         }
         if !isLast { try verifyIndex(scan.segment, file, size, &result.findings) }

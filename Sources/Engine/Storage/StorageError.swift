@@ -51,7 +51,7 @@ extension StorageError: CustomStringConvertible {
         case .staleEntry(let index, let applied):
             "log entry \(index) was applied before (the store is at \(applied)); apply each entry once, in order"
         case .readOnly(let cause):
-            "the store is read-only since an earlier failure (\(cause)); mend the disk and restart the node"
+            "the store is read-only since an earlier failure (\(cause)); fix the disk and restart the node"
         case .outOfMemory(let detail), .exhausted(let detail): detail
         }
     }

@@ -103,6 +103,6 @@ struct ProducerHistory: Hashable, Sendable {
             .invalid(
                 .outOfOrderSequence,
                 "producer \(producer.id) sent sequence \(producer.baseSequence) where \(expected) is due: send the "
-                    + "batches before it first, or begin anew with a new producer id"))
+                    + "batches before it first, or start again with a new producer id"))
     }
 }

@@ -74,7 +74,7 @@ public final class ControllerSnapshots: SnapshotStore {
         let bytes = snapshot.encoded
         guard bytes.count <= ControllerSnapshot.bytesMax else {
             throw SnapshotFailure(
-                "the controller's state has \(bytes.count) bytes, of which a file may have "
+                "the controller's state has \(bytes.count) bytes, but the limit is "
                     + "\(ControllerSnapshot.bytesMax): delete topics")
         }
         return bytes

@@ -306,7 +306,7 @@ public struct ControllerState: Hashable, Sendable {
             return nil
         }
         return .invalid(
-            .invalidReplicationFactor, "node \(stranger) is no voter of the cluster and can't hold a replica")
+            .invalidReplicationFactor, "node \(stranger) is not a voter of the cluster and can't hold a replica")
     }
 
     /// Clears the leaving nodes of groups that reached their target, so that those nodes delete their replicas.

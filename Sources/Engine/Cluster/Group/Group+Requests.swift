@@ -9,7 +9,7 @@ extension Group {
     ) {
         if index <= applier.applied, !applier.isWorking { return body(.success(applier.applied)) }
         if waiters.isFull {
-            return body(.failure(.unavailable("too many wait for entries of this group to be applied; try again")))
+            return body(.failure(.unavailable("too many requests wait for this group to apply entries; try again")))
         }
         waiters.append(ApplyWaiter(index: index, deadline: deadline, body: body))
         context.schedule.touch(self)

@@ -255,6 +255,6 @@ extension Group {
         if place > first.index, core.term(at: place - 1) != frames.headers[position - 1].term { return nil }
         let (expected, offset) = (log.offset(at: place), frames.headers[position].baseOffset)
         guard offset != expected else { return nil }
-        return "entry \(place) comes with offset \(offset) where \(expected) is due"
+        return "entry \(place) comes with offset \(offset) instead of \(expected)"
     }
 }

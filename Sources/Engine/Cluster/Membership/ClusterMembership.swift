@@ -149,7 +149,7 @@ public struct ClusterMembership: Hashable, Sendable {
                     "\(member.name) was removed with this very data folder; start it again with an empty one")
             }
             if self.member(member.id) != nil {
-                return .invalid(.membership, "\(member.name) has the number of another member; rename it")
+                return .invalid(.membership, "\(member.name) hashes to another member's id; rename it")
             }
             members.append(ClusterMember(member, role: role))
             members.sort { $0.member.name < $1.member.name }
@@ -197,7 +197,7 @@ public struct ClusterMembership: Hashable, Sendable {
     private func unknown(_ name: String) -> RequestError {
         .invalid(
             .membership,
-            "\(name) is no member; the members are " + members.map(\.member.name).joined(separator: ", "))
+            "\(name) is not a member; the members are " + members.map(\.member.name).joined(separator: ", "))
     }
 
     private func lastVoter(_ name: String) -> RequestError {

@@ -153,7 +153,7 @@ public struct Formation: Sendable {
                 return "two nodes are called \(member.name); give each its own --id"
             }
             if view.member.id == member.id {
-                return "the names \(member.name) and \(view.member.name) have the same number; rename one"
+                return "the names \(member.name) and \(view.member.name) hash to the same id; rename one"
             }
             if view.expected != expected {
                 return "\(view.member.name) expects \(view.expected) nodes and \(member.name) expects \(expected); "

@@ -133,7 +133,7 @@ public struct MembershipFile: Sendable {
         guard let base = Self.decode(bytes) else {
             throw SegmentedLogError(
                 .corruption,
-                "the members of the group don't hold; restore the file, or remove this member and add it anew",
+                "the group's member list is damaged; restore the file, or remove this member and add it again",
                 path: path, offset: 0)
         }
         return base

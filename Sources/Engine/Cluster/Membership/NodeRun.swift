@@ -58,7 +58,7 @@ public struct KnownRuns: Hashable, Sendable {
         return
             "\(member.name) comes with a copy of its data folder, for the folder itself was started since, or runs: a "
             + "copy lacks votes and records that others count on; start \(member.name) from its own folder, or remove "
-            + "it and add it anew with an empty one"
+            + "it and add it again with an empty one"
     }
 
     /// Returns the refusal for a new start of a member whose previous start is still connected.

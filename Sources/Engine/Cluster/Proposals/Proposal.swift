@@ -169,7 +169,7 @@ extension PendingWrites.Entry {
     /// - Returns: the number of commands acknowledged as committed.
     func answer(_ applied: AppliedEntry) -> UInt64 {
         guard index == applied.index else {
-            fail(.unknown("the entry was passed over in a replay of the log"))
+            fail(.unknown("the entry was skipped in a replay of the log"))
             return 0
         }
         guard term == applied.term else {

@@ -152,7 +152,7 @@ final class IncomingFiles: Sendable {
             if bad == nil { try fileSystem.syncDirectory(folder) }
             return bad
         }
-        if let bad { throw SnapshotFailure("\(bad) is not what was promised; it will be sent again") }
+        if let bad { throw SnapshotFailure("\(bad) does not match the manifest; it will be sent again") }
     }
 
     /// Waits for running writes and refuses later ones, so that another transfer may use the folder.

@@ -53,7 +53,7 @@ struct LogTrimmer {
         isTrimming = false
         if let failure {
             effects.problems.append(
-                (.trimFailed, "\(source.group): the log can't be cut at the front: \(failure)"))
+                (.trimFailed, "\(source.group): the log can't be trimmed: \(failure)"))
         }
     }
 }

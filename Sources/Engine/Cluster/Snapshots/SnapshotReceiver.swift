@@ -223,7 +223,7 @@ struct SnapshotReceiver {
     mutating func tick(now: UInt64, into effects: inout SnapshotEffects) {
         if let incoming, incoming.phase == .receiving, now >= incoming.lastHeard + 2 * source.settings.timeout {
             effects.problems.append(
-                (.snapshotFailed, "\(source.group): member \(incoming.peer) fell silent while it sent a snapshot"))
+                (.snapshotFailed, "\(source.group): member \(incoming.peer) timed out while sending a snapshot"))
             giveUp(now: now)
         }
         guard let since = leftoversSince, incoming == nil else { return }

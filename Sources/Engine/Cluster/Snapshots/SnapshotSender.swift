@@ -71,7 +71,7 @@ struct SnapshotSender {
                     effects.problems.append(
                         (
                             .snapshotFailed,
-                            "\(source.group): member \(transfer.peer) fell silent while it was sent a snapshot"
+                            "\(source.group): member \(transfer.peer) timed out while receiving a snapshot"
                         ))
                     end(index: 0, now: now, into: &effects)
                 } else if now >= max(transfer.lastHeard, transfer.lastOffer) + source.settings.retryInterval {
@@ -185,7 +185,7 @@ struct SnapshotSender {
         case .finished(let index, let reason):
             if index == 0 {
                 effects.problems.append(
-                    (.snapshotFailed, "\(source.group): member \(peer) did not take the snapshot: \(reason)"))
+                    (.snapshotFailed, "\(source.group): member \(peer) refused the snapshot: \(reason)"))
             }
             end(index: index, now: now, into: &effects)
         case .offer, .chunk:

@@ -57,7 +57,7 @@ struct HashLogCheckpoint: Hashable {
 
     static func decode(_ bytes: [UInt8], path: String) throws(StorageError) -> HashLogCheckpoint {
         try bytes.withRawBytes { (buffer) throws(StorageError) in
-            let corrupt = StorageError.corruption(path: path, position: 0, detail: "it is no whole checkpoint")
+            let corrupt = StorageError.corruption(path: path, position: 0, detail: "it is not a valid checkpoint")
             var tail = BufferReader(buffer, from: buffer.count - 4)
             var reader = BufferReader(buffer)
             guard buffer.count > 4, reader.read(UInt64.self) == magic, let version = reader.read(UInt32.self),

@@ -55,7 +55,7 @@ extension HashLogStore {
             data: data, bytes: UInt64(DataFile.headerBytes), sequenceMax: firstSequence)
     }
 
-    static let lacksNumbers = "2^32 data files were made, which is all: copy what is there into a new store"
+    static let lacksNumbers = "2^32 data files were made, which is the limit: copy the data into a new store"
 
     /// Writes the buffer to the active file. Earlier bytes are not touched, so a retry after a full disk is safe.
     func drain(_ state: inout State) throws(StorageError) {

@@ -100,7 +100,7 @@ final class Table: Sendable {
         defer { extendLifetime(buffer) }
         guard let deletes = RangeTombstones(decoding: buffer.bytes) else {
             throw .corruption(
-                path: file.path, position: footer.rangeDeletes.offset, detail: "the range deletes make no sense")
+                path: file.path, position: footer.rangeDeletes.offset, detail: "the range deletes are malformed")
         }
         return deletes
     }

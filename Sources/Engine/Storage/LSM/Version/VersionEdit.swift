@@ -126,9 +126,9 @@ struct ManifestState: Hashable {
     var contradiction: String? {
         guard nextNumber < StorageLimits.countMax, applied.index < StorageLimits.countMax,
             lastSequence <= SkipList.sequenceMax
-        else { return "it counts further than any store can" }
+        else { return "its counters are out of range" }
         for table in tables where table.number >= StorageLimits.countMax || table.sequenceMax > SkipList.sequenceMax {
-            return "table \(table.number) counts further than any store can"
+            return "table \(table.number) has counters that are out of range"
         }
         var numbers: [UInt64] = tables.map(\.number)
         numbers.sort()
