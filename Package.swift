@@ -209,6 +209,9 @@ let package = Package(
         .executableTarget(
             name: "KeyValueStore", dependencies: ["StrataClient"], path: "Examples/KeyValueStore",
             swiftSettings: settings),
+        .executableTarget(
+            name: "EmbeddedEngine", dependencies: ["FileIO", "PosixIO", "SegmentedLog", "Storage"],
+            path: "Examples/EmbeddedEngine", swiftSettings: settings),
 
         .target(
             name: "TestSupport", dependencies: ["FileIO", "PosixIO", "UringIO", "IOBackend"], path: "Tests/TestSupport",
@@ -304,6 +307,11 @@ if Context.environment["STRATA_BENCHMARKS"] != nil {
         benchmarks("LogBenchmarks", ["SegmentedLog", "FileIO", "PosixIO"]),
         benchmarks("RaftBenchmarks", ["Raft", "RaftTrio"]),
     ]
+}
+
+// The DocC plugin is fetched only when it is asked for: STRATA_DOCS=1 swift package generate-documentation.
+if Context.environment["STRATA_DOCS"] != nil {
+    package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", exact: "1.5.0"))
 }
 
 // The parsers' fuzzer looks inside modules, which release builds only allow when they are asked to: STRATA_FUZZ=1, and
