@@ -53,7 +53,7 @@ public struct Consumer: AsyncSequence, Sendable {
         try await membership.commit(includesCurrent: true)
         if membership.ownership.takeLoss() {
             throw ClientError(
-                .sessionExpired, "partitions went to other members; some of their records come again there")
+                .sessionExpired, "partitions went to other members; some of their records will be read again")
         }
     }
 }

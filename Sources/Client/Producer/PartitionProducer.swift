@@ -198,7 +198,7 @@ public final class PartitionProducer: Sendable {
         drop({ [topic, partition] item in
             let text =
                 item.refusal.map {
-                    "the leader of \(topic)-\(partition) refused the batch until its time was over: \($0)"
+                    "the leader of \(topic)-\(partition) refused the batch until it timed out: \($0)"
                 }
                 ?? "no leader of \(topic)-\(partition) took the batch in time; nothing was written"
             return ClientError(.unavailable, text)

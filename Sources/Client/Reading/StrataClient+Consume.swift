@@ -159,7 +159,7 @@ extension StrataClient {
                 if case .stopped = try await stream(address) { return }
                 if !options.follows, position.isAtEnd { return }
                 routing.learn(topic, partition, nil)
-                failure = ClientError(.unavailable, "\(address): the stream ended before its end")
+                failure = ClientError(.unavailable, "\(address): the stream ended too early")
             } catch let error as ConsumerBodyError {
                 throw error.underlying
             } catch let error as RPCError {

@@ -100,7 +100,7 @@ private enum HistogramCode {
                 continue
             }
             guard index <= last, histogram.count <= UInt64(Int64.max) else {
-                throw LabError("a histogram has a count behind its end")
+                throw LabError("a histogram has a count beyond its end")
             }
             histogram.record(value(at: index, magnitude), times: UInt64(count))
             index += 1
@@ -111,7 +111,7 @@ private enum HistogramCode {
     /// The content of a stream of stored blocks.
     private static func inflated(_ bytes: [UInt8]) throws(LabError) -> [UInt8] {
         guard bytes.count > 14, number(bytes[..<4]) == compressedCookie else {
-            throw LabError("this is no compressed histogram of version 2")
+            throw LabError("this is not a compressed histogram of version 2")
         }
         var plain: [UInt8] = []
         var at = 10

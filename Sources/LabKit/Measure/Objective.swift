@@ -44,7 +44,7 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             guard let condition = Self.condition(String(part)) else {
                 throw LabError(
-                    "'\(part)' is no condition; write for example p99<10ms, max<1s, errors<0.1% or rate>20k, and "
+                    "'\(part)' is not a condition; write for example p99<10ms, max<1s, errors<0.1% or rate>20k, and "
                         + "separate several by commas")
             }
             conditions.append(condition)

@@ -26,7 +26,7 @@ public enum RunChecksums {
     static func check(folder: String) -> Check {
         func unknown(_ why: String) -> Check { Check("checksums", passed: false, detail: why, voidsRun: false) }
         guard exist(in: folder) else {
-            return unknown("there is no \(name), as in runs of before and in those that did not end by themselves")
+            return unknown("there is no \(name), as in older runs and in those that did not end by themselves")
         }
         let line = ["sh", "-c", "cd \"$0\" && exec sha256sum --check --quiet \(name) 2>/dev/null", folder]
         guard let found = CommandCapture.run(line, deadlineSeconds: 60), found.status != 127 else {
@@ -87,7 +87,7 @@ public enum RunAudit {
         if let bold = quantiles.first(where: {
             $0.quantile < 1 && Double(latency.count) * (1 - $0.quantile) < 10 - tolerance
         }) {
-            return "\(latency.count) values say nothing of the quantile \(bold.quantile)"
+            return "\(latency.count) values are too few for the quantile \(bold.quantile)"
         }
         let values = [latency.minimum] + quantiles.map(\.seconds)
         let isRising = zip(values, values.dropFirst()).allSatisfy { $0 <= $1 * (1 + tolerance) }

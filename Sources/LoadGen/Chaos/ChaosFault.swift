@@ -69,7 +69,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
         for word in words.split(separator: ",").map(String.init) {
             guard let fault = ChaosFault(rawValue: word) else {
                 let known = allCases.map(\.rawValue).joined(separator: ", ")
-                throw LoadGenError.usage("'\(word)' is no fault of chaos; take some of \(known)")
+                throw LoadGenError.usage("'\(word)' is not a fault of chaos; use some of \(known)")
             }
             faults.insert(fault)
         }

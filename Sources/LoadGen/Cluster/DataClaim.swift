@@ -84,7 +84,7 @@ final class DataClaim {
             if pid == getpid() || kill(pid, 0) != 0 && errno == ESRCH { NamespaceNetwork.removeLeftovers(of: pid) }
             let folder = String(path.dropLast(suffix.count))
             // Kill nothing here: a user may be running their own server on the kept data.
-            if words.count > 2, words[2] == keeps { return "\(folder) is of a run that was killed; kept as asked" }
+            if words.count > 2, words[2] == keeps { return "\(folder) belongs to a run that was killed; kept as asked" }
             let ended = endProcesses(usingDataBelow: folder)
             try? FileManager.default.removeItem(atPath: folder)
             unlink(folder + ".log")

@@ -94,7 +94,7 @@ struct RunningCluster: Sendable {
                 }
             }
         }
-        guard !found.isEmpty else { throw .cluster("none of its members answers at the address that it tells") }
+        guard !found.isEmpty else { throw .cluster("none of its members answers at the advertised address") }
         var members: [Member] = []
         for (address, details) in found.sorted(by: { $0.0 < $1.0 }) {
             var member = Member(grpc: address, details: details)

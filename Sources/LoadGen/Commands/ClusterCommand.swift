@@ -15,10 +15,10 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Option(help: "How many nodes.")
     var nodes = 3
 
-    @Option(help: "Who does the servers' disk I/O: posix, uring or auto.")
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
     var io: String?
 
-    @Option(help: "Where the servers' stores take memory: arena, jemalloc or system.")
+    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.")
     var allocator: String?
 
     @Option(help: "The servers' storage engine: lsm or hashlog.")

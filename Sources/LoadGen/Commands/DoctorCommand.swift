@@ -51,7 +51,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
             log.mark("second \(second)", processes: [])
         }
         let remedies = [
-            "no_other_load": "see who it is: top", "no_steal": "the host is busy: measure at another time",
+            "no_other_load": "find the busy process: top", "no_steal": "the host is busy: measure at another time",
             "no_memory_pressure": "end what needs so much memory",
             "steady_processor": "the processor changes its speed: measure in turn, with LoadGen compare",
         ]
@@ -116,7 +116,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         let word = text?.trimmingCharacters(in: .whitespacesAndNewlines)
         return Finding(
             verdict: word == nil || word == "performance" ? .ok : .warning, check: "governor",
-            detail: word ?? "this machine does not let itself be set", remedy: "cpupower frequency-set -g performance")
+            detail: word ?? "this machine has no such setting", remedy: "cpupower frequency-set -g performance")
     }
 
     private func machine() -> [Finding] {

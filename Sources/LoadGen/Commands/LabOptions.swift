@@ -35,10 +35,10 @@ struct LabOptions: ParsableArguments {
     @Option(help: "Faults to inject (default: 3, failover: 30).")
     var trials: Int?
 
-    @Option(help: "Who does the servers' disk I/O: posix, uring or auto.")
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
     var io: String?
 
-    @Option(help: "Where the servers' stores take memory: arena, jemalloc or system.")
+    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.")
     var allocator: String?
 
     @Option(help: "The servers' storage engine: lsm or hashlog.")
@@ -148,7 +148,7 @@ struct LabOptions: ParsableArguments {
         guard let network else { return needsPartitions ? .proxy : .loopback }
         guard let kind = NetworkKind(rawValue: network) else {
             let words = NetworkKind.allCases.map(\.rawValue).joined(separator: ", ")
-            throw LoadGenError.usage("'\(network)' is no --network; take one of \(words)")
+            throw LoadGenError.usage("'\(network)' is not a --network; use one of \(words)")
         }
         guard !needsPartitions || kind != .loopback else {
             throw LoadGenError.usage("--network loopback can't be cut, and this needs partitions; leave it out")
@@ -228,7 +228,7 @@ struct LabOptions: ParsableArguments {
         if endpoints != nil, plan.kind == .failover {
             guard allowFaults else {
                 throw LoadGenError.usage(
-                    "failover moves the leadership of the cluster behind --endpoints; say --allow-faults if it may")
+                    "failover moves the leadership of the cluster behind --endpoints; add --allow-faults to permit it")
             }
             guard faults(.failover).leader.allSatisfy({ $0 == .transfer }) else {
                 throw LoadGenError.usage("in a running cluster --fault can only be transfer")

@@ -61,7 +61,7 @@ struct FailoverCommand: ParsableCommand, LabCommand {
 struct ChaosCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "chaos",
-        abstract: "Does everything to a cluster that a seed can think of, under load; then proves that nothing broke.")
+        abstract: "Injects random faults from a seed into a cluster, under load; then proves that nothing broke.")
 
     @Option(help: "How long (default: 1).")
     var minutes: Double?

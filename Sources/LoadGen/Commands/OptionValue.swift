@@ -14,7 +14,7 @@ enum OptionValue {
     ) throws -> Value where Value.RawValue == String {
         guard let value = Value(rawValue: word) else {
             let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ValidationError("'\(word)' is not a value of --\(name); take one of \(words)")
+            throw ValidationError("'\(word)' is not a value of --\(name); use one of \(words)")
         }
         return value
     }

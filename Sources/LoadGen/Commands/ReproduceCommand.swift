@@ -8,7 +8,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "reproduce",
         abstract: "Prints the command that repeats a stored run, or runs it; says what is different here.",
-        discussion: "Afterwards `LoadGen compare runs OLD NEW` holds the two runs against each other.")
+        discussion: "Afterwards `LoadGen compare runs OLD NEW` compares the two runs.")
 
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var stored: String
@@ -25,7 +25,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         let checkout = PackageCheckout.containing(executable: executable)?.folder
         let here = RunEnvironment.capture(dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
         for difference in Self.differences(report.environment, here) {
-            StandardError.write("not as then: \(difference)\n")
+            StandardError.write("differs from that run: \(difference)\n")
         }
         let line = Self.command(report)
         guard run else {

@@ -44,13 +44,13 @@ enum ChildRun {
             for index in ended {
                 let status = children[index].status
                 if case .exited(let code) = status, accepted.contains(code) { continue }
-                let words = output(lines[index].log).split(whereSeparator: \.isNewline).last ?? "no words"
+                let words = output(lines[index].log).split(whereSeparator: \.isNewline).last ?? "no output"
                 throw .failed("\(status): \(words)")
             }
             running.removeAll { ended.contains($0) }
             if running.isEmpty { break }
             if MonotonicClock.now() >= deadline {
-                throw .failed("no end after \(NumberText.fixed(secondsMax, 0)) s")
+                throw .failed("still running after \(NumberText.fixed(secondsMax, 0)) s")
             }
             MonotonicClock.sleep(seconds: 0.01)
         }

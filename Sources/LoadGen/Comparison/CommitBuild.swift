@@ -12,7 +12,7 @@ struct CommitBuild {
     init(_ word: String, checkout: String) throws(LoadGenError) {
         let line = ["git", "-C", checkout, "rev-parse", "--verify", "--quiet", "--end-of-options", word + "^{commit}"]
         guard let output = CommandCapture.run(line), output.status == 0, output.text.count >= 40 else {
-            throw .usage("'\(word)' is no commit of \(checkout)")
+            throw .usage("'\(word)' is not a commit of \(checkout)")
         }
         commit = output.text
         let short = String(commit.prefix(9))

@@ -45,7 +45,7 @@ extension CostLab {
         }
         let meanwhile = Sample(rounds.flatMap(\.meanwhile))
         guard meanwhile.count >= Self.foregroundWritesMin, let p99 = meanwhile.quantile(0.99) else {
-            throw .failed("\(meanwhile.count) writes meanwhile say nothing of a p99; take more --rounds")
+            throw .failed("\(meanwhile.count) writes meanwhile are too few for a p99; use more --rounds")
         }
         let quiet = rounds.compactMap { Sample($0.before).quantile(0.99) }
         // Use the median round, so that a disk stall in one quiet phase does not loosen the limit.
@@ -132,11 +132,11 @@ extension CostLab {
         guard isWhole else {
             throw .cluster(
                 "the member had no whole snapshot after \(Int(Self.catchUpSecondsMax)) s, but "
-                    + "\(Int(received / Self.mib)) MiB of one; take \(received > 0 ? "less" : "more") --mib")
+                    + "\(Int(received / Self.mib)) MiB of one; use \(received > 0 ? "less" : "more") --mib")
         }
         let moving = samples.filter { $0.bytes > 0 && $0.bytes < received }
         guard let first = moving.first, let last = moving.last, last.time > first.time else {
-            throw .cluster("the member received no snapshot that lasted long enough to be measured; take more --mib")
+            throw .cluster("the member received no snapshot that lasted long enough to be measured; use more --mib")
         }
         let done = MonotonicClock.now()
         let round = CatchUpRound(

@@ -7,7 +7,7 @@ import LabKit
 struct CostsCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "costs",
-        abstract: "Counts what a cluster of three processes and a store need, and holds it against limits.",
+        abstract: "Counts what a cluster of three processes and a store need, and compares it with limits.",
         discussion: """
             syncs: durable writes for each committed write · idle: processor time of a thousand idle groups · catchup: \
             the transfer to a member that lacks a gibibyte while clients write · memory: a store under a mixed load \
@@ -23,37 +23,37 @@ struct CostsCommand: ParsableCommand, DirectCommand {
     @Argument(help: "What to count (default: syncs idle catchup).")
     var costs: [Cost] = []
 
-    @Option(help: "Clients of syncs, each with one write under way.")
+    @Option(help: "For syncs: clients, each with one write under way.")
     var clients = 64
 
-    @Option(help: "Writes of syncs.")
+    @Option(help: "For syncs: the number of writes.")
     var writes = 200_000
 
-    @Option(help: "Groups of idle.")
+    @Option(help: "For idle: the number of groups.")
     var groups = 1000
 
-    @Option(help: "Mebibytes that the member lacks, of catchup.")
+    @Option(help: "For catchup: MiB that the member lacks.")
     var mib = 1024
 
-    @Option(help: "Rounds of catchup, each in a cluster of its own; from six on medians have an interval.")
+    @Option(help: "For catchup: rounds, each in a cluster of its own; from six on medians have an interval.")
     var rounds = 5
 
-    @Option(help: "Minutes of memory, for each allocator.")
+    @Option(help: "For memory: minutes for each allocator.")
     var minutes = 10.0
 
-    @Option(help: "Budget of memory, in MiB.")
+    @Option(help: "For memory: the budget in MiB.")
     var budget = 256
 
-    @Option(help: "Operations per second of memory.")
+    @Option(help: "For memory: operations per second.")
     var rate = 20_000
 
-    @Option(help: "Keys of memory, each of 16 + 400 bytes.")
+    @Option(help: "For memory: keys, each of 16 + 400 bytes.")
     var keys = 1_500_000
 
     @Flag(help: "Let memory measure all allocators at the same time.")
     var together = false
 
-    @Option(help: "Who does the servers' disk I/O: posix, uring or auto.")
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
     var io = "posix"
 
     @Option(help: "How the servers talk to each other: tcp or grpc.")

@@ -33,7 +33,7 @@ struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "The backend: posix, uring or auto.", transform: OptionValue.io)
     var io = IOBackendKind.posix
 
-    @Flag(help: "Past the page cache (O_DIRECT).")
+    @Flag(help: "Bypass the page cache (O_DIRECT).")
     var direct = false
 
     @Option(help: "Requests in flight at a time; only a batching backend has more than one.")
@@ -63,7 +63,7 @@ struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Seconds to measure.")
     var seconds = 5.0
 
-    @Option(help: "Seed of the places.")
+    @Option(help: "Seed of the random offsets.")
     var seed: UInt64 = 1
 
     @Option(help: "Folder of the file (default: one of its own, removed).")

@@ -106,7 +106,7 @@ struct TransferringCluster: DisturbableCluster {
         for member in cluster.members {
             guard let http = member.details.listeners["http"] else {
                 throw .cluster(
-                    "\(member.grpc) tells no HTTP address, by which leadership is moved: start it with --http")
+                    "\(member.grpc) advertises no HTTP address, by which leadership is moved: start it with --http")
             }
             let probe = NodeProbe(address: try SocketAddress(parsing: http))
             guard let report = probe.status(seconds: 2) else { throw .cluster("\(http) does not answer over HTTP") }

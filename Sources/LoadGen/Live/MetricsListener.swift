@@ -24,7 +24,7 @@ final class MetricsListener: Sendable {
         do {
             channel = try bootstrap.bind(host: address.host, port: Int(address.port)).wait()
         } catch {
-            throw .usage("nobody can listen at --metrics-listen \(address): \(error)")
+            throw .usage("can't listen at --metrics-listen \(address): \(error)")
         }
     }
 

@@ -85,7 +85,7 @@ enum IngestVerification {
             result.note("\(name): batch \(entry.batch) is in the log again at offset \(entry.baseOffset)")
         }
         for offset in found.foreign {
-            result.note("\(name): the batch at offset \(offset) is none that was written")
+            result.note("\(name): the batch at offset \(offset) was never written")
         }
     }
 }

@@ -35,7 +35,7 @@ struct KeyValueRateLoad {
         let seconds = plan.warmupSeconds + windowSeconds
         let keys = UInt32(min(rate * (seconds + 1) * 1.1 + Self.spareKeys, Self.keysMax))
         guard nextKey < UInt32.max - keys else {
-            throw .failed("the run has used up its keys; take a shorter --duration")
+            throw .failed("the run has used up its keys; use a shorter --duration")
         }
         var loop = OpenLoopPlan(
             endpoints: endpoints, connectionsPerEndpoint: max(1, Self.connections / endpoints.count),

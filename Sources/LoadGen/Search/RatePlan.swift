@@ -102,7 +102,7 @@ struct RateOptions: ParsableArguments {
 
     static func rate(_ text: String, of option: String) throws(LoadGenError) -> Double {
         guard let rate = Objective.rate(text), (RateSearch.rateMin...RateSearch.rateMax).contains(rate) else {
-            throw .usage("--\(option): '\(text)' is no rate; write 5000, 20k or 1.5m, from 10 to 50m per second")
+            throw .usage("--\(option): '\(text)' is not a rate; write 5000, 20k or 1.5m, from 10 to 50m per second")
         }
         return rate
     }

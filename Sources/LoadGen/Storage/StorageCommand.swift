@@ -72,10 +72,10 @@ struct StorageCommand: ParsableCommand, DirectCommand {
     @Option(help: "Compression of blocks: none, lz4 or zstd.")
     var compression = "none"
 
-    @Option(help: "Who does disk I/O: posix, uring or auto.", transform: OptionValue.io)
+    @Option(help: "The disk I/O backend: posix, uring or auto.", transform: OptionValue.io)
     var io = IOBackendKind.posix
 
-    @Option(help: "Where the store takes its memory: arena, jemalloc or system.", transform: OptionValue.allocator)
+    @Option(help: "The store's allocator: arena, jemalloc or system.", transform: OptionValue.allocator)
     var allocator = AllocatorKind.arena
 
     @Option(help: "The storage engine: lsm or hashlog.", transform: OptionValue.engine)

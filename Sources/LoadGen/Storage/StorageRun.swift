@@ -100,7 +100,7 @@ enum StorageRun {
         do throws(StorageError) {
             try subject.close()
         } catch {
-            throw LoadGenError.failed("the store could not be closed in order: \(error)")
+            throw LoadGenError.failed("the store could not be closed cleanly: \(error)")
         }
     }
 

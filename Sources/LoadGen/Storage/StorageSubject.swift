@@ -48,7 +48,7 @@ final class StorageSubject: Sendable {
         }
         guard BlockCompression(name: plan.compression) != nil else {
             let names = BlockCompression.allCases.map(\.name).joined(separator: ", ")
-            throw LoadGenError.usage("'\(plan.compression)' is not a value of --compression; take one of \(names)")
+            throw LoadGenError.usage("'\(plan.compression)' is not a value of --compression; use one of \(names)")
         }
     }
 
@@ -193,7 +193,7 @@ final class StorageSubject: Sendable {
             if files.fileExists(atPath: folder), !files.fileExists(atPath: mark) {
                 guard try files.contentsOfDirectory(atPath: folder).isEmpty else {
                     throw LoadGenError.usage(
-                        "\(folder) holds files that are not of this command; give --db an empty folder or a new one")
+                        "\(folder) holds files that this command did not write; give --db an empty folder or a new one")
                 }
             }
             for store in [true, false].map({ folder + "/" + name(hasLog: $0) }) {

@@ -20,7 +20,7 @@ struct GeneratorMeetingPoint: Hashable, Sendable {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty, let count = Int(parts[1]), (2...Self.generatorsMax).contains(count)
         else {
-            throw .usage("'\(text)' is no --meet; write a name for this run and how many meet: monday/4")
+            throw .usage("'\(text)' is not a valid --meet; write a name for this run and how many meet: monday/4")
         }
         (name, generators) = (String(parts[0]), count)
     }
@@ -37,7 +37,7 @@ struct GeneratorMeetingPoint: Hashable, Sendable {
             }
             isLate = place > Int64(generators)
             guard !isLate else {
-                throw .cluster("\(generators) generators have met as \(name) before: take another name")
+                throw .cluster("\(generators) generators have met as \(name) before: use another name")
             }
             if place == 1 { try first() }
             return try Blocking.run {

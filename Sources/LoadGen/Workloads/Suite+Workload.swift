@@ -143,7 +143,7 @@ extension Suite {
                 Check(
                     "enough_new_keys", passed: !ranOut,
                     detail: ranOut
-                        ? "the keys for inserts were used up and old ones overwritten; take a shorter --duration"
+                        ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
                         : "every insert wrote a new key"))
         }
         checkValues(row, outcomes.map(\.workload.findings))

@@ -109,25 +109,25 @@ struct WorkloadOptions: ParsableArguments {
         help: "What the result must keep, else the exit code is 99: p99<10ms, rate>20k; may be given several times.")
     var threshold: [String] = []
 
-    @Option(help: "Of keys: percentages of operations, \(KeyValueMix.form) (default: the workload's).")
+    @Option(help: "For keys: percentages of operations, \(KeyValueMix.form) (default: the workload's).")
     var mix: String?
 
-    @Option(help: "Of keys: \(KeyDistribution.form) (default: the workload's).")
+    @Option(help: "For keys: \(KeyDistribution.form) (default: the workload's).")
     var distribution: String?
 
-    @Option(help: "Of keys: how many are written first (default: 200000).")
+    @Option(help: "For keys: how many are written first (default: 200000).")
     var keys: UInt32?
 
-    @Option(help: "Of topics: bytes of a record's value (default: 100).")
+    @Option(help: "For topics: bytes of a record's value (default: 100).")
     var recordSize: Int?
 
-    @Option(help: "Of topics: records of a batch (default: 100).")
+    @Option(help: "For topics: records of a batch (default: 100).")
     var batch: Int?
 
-    @Option(help: "Of produce: who has stored a batch when it counts: none, leader or quorum (default: quorum).")
+    @Option(help: "For produce: who has stored a batch when it counts: none, leader or quorum (default: quorum).")
     var acks: Acks?
 
-    @Option(help: "Of fanout: readers of each partition (default: 4).")
+    @Option(help: "For fanout: readers of each partition (default: 4).")
     var readers: Int?
 
     @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is that of all.")
@@ -173,14 +173,14 @@ struct WorkloadOptions: ParsableArguments {
         plan.distribution = workload.distribution
         if let distribution {
             guard let parsed = KeyDistribution(parsing: distribution) else {
-                throw .usage("'\(distribution)' is no --distribution; write \(KeyDistribution.form)")
+                throw .usage("'\(distribution)' is not a valid --distribution; write \(KeyDistribution.form)")
             }
             plan.distribution = parsed
         }
         plan.mix = workload.mix ?? plan.mix
         if let mix {
             guard let parsed = KeyValueMix(parsing: mix) else {
-                throw .usage("'\(mix)' is no --mix; write for example \(KeyValueMix.form)")
+                throw .usage("'\(mix)' is not a valid --mix; write for example \(KeyValueMix.form)")
             }
             plan.mix = parsed
         }

@@ -106,7 +106,7 @@ struct BackupFolder {
         guard found.byteCount == file.byteCount else {
             throw refusal(name, "has \(found.byteCount) bytes, not \(file.byteCount)")
         }
-        guard found.checksum == file.checksum else { throw refusal(name, "was altered: its checksum does not hold") }
+        guard found.checksum == file.checksum else { throw refusal(name, "was altered: its checksum does not match") }
     }
 
     private func refusal(_ name: String, _ what: String) -> CommandError {

@@ -24,7 +24,7 @@ struct RecoverCommand: ParsableCommand {
     func run() throws {
         let fileSystem = PosixFileSystem()
         guard try fileSystem.exists("\(data)/node/node.json") else {
-            throw CommandError.failed("\(data) is no node's data folder")
+            throw CommandError.failed("\(data) is not a node's data folder")
         }
         let folder = try DataFolder(path: data, name: nil, fileSystem: fileSystem)
         defer { folder.release() }

@@ -8,7 +8,7 @@ struct ConsumeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "consume", abstract: "Prints the messages of a topic, one a line, and waits for more.",
         discussion: """
-            Without --from-beginning, --offset or --timestamp it begins behind the last message. Messages of one \
+            Without --from-beginning, --offset or --timestamp it begins after the last message. Messages of one \
             partition come in order; those of several partitions are mixed.
             """)
 
@@ -40,10 +40,10 @@ struct ConsumeCommand: AsyncParsableCommand {
     @Flag(help: "Wait for more at the end (the default).")
     var follow = false
 
-    @Flag(help: "End behind the last message instead of waiting for more.")
+    @Flag(help: "End after the last message instead of waiting for more.")
     var exitAtEnd = false
 
-    @Option(parsing: .unconditional, help: "End after so many messages.")
+    @Option(parsing: .unconditional, help: "End after this many messages.")
     var maxMessages: UInt64?
 
     @Option(

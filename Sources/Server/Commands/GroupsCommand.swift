@@ -81,7 +81,7 @@ struct GroupsCommand: AsyncParsableCommand {
 
     struct ResetOffsets: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "reset-offsets", abstract: "Lets a group without members go on somewhere else.")
+            commandName: "reset-offsets", abstract: "Moves the offsets of a group without members.")
         @Argument(help: "The group.")
         var group: String
         @Option(help: "The topic.")
@@ -91,7 +91,7 @@ struct GroupsCommand: AsyncParsableCommand {
         var partition: [PartitionArgument] = []
         @Option(
             parsing: .unconditional,
-            help: "Where to go on: earliest, latest, an offset, or a time as 2026-01-31T12:00:00Z.")
+            help: "Where to resume: earliest, latest, an offset, or a time as 2026-01-31T12:00:00Z.")
         var to: String
         @Flag(help: "Only print what would change.")
         var dryRun = false

@@ -25,7 +25,7 @@ struct ProduceCommand: AsyncParsableCommand {
     @Option(parsing: .unconditionalSingleValue, help: "A message; repeat the option for more.")
     var message: [String] = []
 
-    @Option(parsing: .unconditional, help: "Send the messages of the command line so many times.")
+    @Option(parsing: .unconditional, help: "Send the messages of the command line this many times.")
     var count: UInt64 = 1
 
     @Option(help: "Send the lines of this file.")

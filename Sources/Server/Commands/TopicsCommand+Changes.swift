@@ -35,14 +35,14 @@ extension TopicsCommand {
     /// Settings as they are typed: `--set retention.ms=86400000`.
     struct SettingsOptions: ParsableArguments {
         @Option(
-            help: "A setting, as retention.ms=86400000; repeat the option for more. Nothing behind the = resets it.")
+            help: "A setting, as retention.ms=86400000; repeat the option for more. Nothing after the = resets it.")
         var set: [String] = []
 
         func parsed() throws -> [String: String] {
             var settings: [String: String] = [:]
             for text in set {
                 guard let sign = text.firstIndex(of: "="), sign > text.startIndex else {
-                    throw CommandError.usage("'\(text)' is no setting; write name=value, as retention.ms=86400000")
+                    throw CommandError.usage("'\(text)' is not a setting; write name=value, as retention.ms=86400000")
                 }
                 settings[String(text[..<sign])] = String(text[text.index(after: sign)...])
             }

@@ -48,7 +48,7 @@ struct TopicsCommand: AsyncParsableCommand {
             guard partitions != 0 else { throw ValidationError("A topic has at least one partition.") }
             guard topic == nil || describe else { throw ValidationError("--topic goes with --describe.") }
             if let word = topics.first, !describe {
-                throw ValidationError("'\(word)' is no subcommand; see Server help topics.")
+                throw ValidationError("'\(word)' is not a subcommand; see Server help topics.")
             }
         }
 

@@ -199,7 +199,7 @@ struct UsersCommand: AsyncParsableCommand {
             abstract: "Adds a role, or replaces its permissions.",
             discussion: """
                 A permission is ACTION:KIND[:PATTERN]. The actions are read, write and manage; none implies another. \
-                The kinds topic, group and key take a name, or a prefix with * behind it; %XX stands for any byte. \
+                The kinds topic, group and key take a name, or a prefix with * after it; %XX stands for any byte. \
                 The kinds cluster and users take no pattern. A user with manage:users can take any role.
                 """)
         @OptionGroup var options: ClusterCommand.Options

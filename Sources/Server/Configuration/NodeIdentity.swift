@@ -133,7 +133,7 @@ final class DataFolder: Sendable {
                 lock.release()
                 throw ServerError.dataFolder(
                     path,
-                    "node/node.json, which says whose it is, is missing, yet \(left) is there; "
+                    "node/node.json, which says who owns it, is missing, yet \(left) is there; "
                         + "restore the file from a backup of "
                         + "this node, or start with an empty folder: no identity is ever made over old data")
             }
@@ -153,7 +153,7 @@ final class DataFolder: Sendable {
         let isKnown = NodeIdentity.oldestFormatVersion...NodeIdentity.formatVersion ~= identity.format
         if isKnown, identity.format > 1, try identity.checksum != identity.expectedChecksum() {
             throw ServerError.dataFolder(
-                path, "the checksum of node/node.json does not hold; restore it from a backup of this node")
+                path, "the checksum of node/node.json does not match; restore it from a backup of this node")
         }
         guard isKnown else {
             throw ServerError.dataFolder(

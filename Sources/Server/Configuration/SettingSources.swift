@@ -54,7 +54,7 @@ extension SettingValues {
             if variable == Setting.fileVariable { continue }
             guard let setting = Setting.all.first(where: { $0.variable == variable }) else {
                 throw .configuration(
-                    "the environment variable \(variable) is no setting; \(NearestName.hint(variable, in: known))")
+                    "the environment variable \(variable) is not a setting; \(NearestName.hint(variable, in: known))")
             }
             guard setting.problem(with: text) == nil else {
                 throw .configuration(
@@ -123,7 +123,7 @@ extension SettingValues {
         for field in top where field.name != "strata" {
             let belongs = Setting.all.contains { $0.path[0] == field.name }
             throw .configuration(
-                "\(source): '\(field.name)' is no known key; "
+                "\(source): '\(field.name)' is not a known key; "
                     + (belongs
                         ? "it belongs within \"strata\": \(example)" : NearestName.hint(field.name, in: ["strata"])))
         }
@@ -157,7 +157,7 @@ extension SettingValues {
                 let hint =
                     nested.map { _ in "it is nested: \(example.dropFirst().dropLast())" }
                     ?? NearestName.hint(key, in: Setting.all.map(\.key))
-                throw .configuration("\(place(path)): '\(key)' is no known key; \(hint)")
+                throw .configuration("\(place(path)): '\(key)' is not a known key; \(hint)")
             }
             guard case .object(let inner) = field.value else {
                 let names = below.map { "'\($0.key)'" }.joined(separator: ", ")

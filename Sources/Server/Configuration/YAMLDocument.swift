@@ -87,7 +87,7 @@ struct YAMLDocument {
             failure(problem, mark)
         case .reader(let problem, _, _, _): failure(problem, nil)
         case .duplicatedKeysInMapping(let names, let context):
-            failure("the name \"\(names.first ?? "")\" stands twice", context.mark)
+            failure("the name \"\(names.first ?? "")\" appears twice", context.mark)
         default: failure("it can't be read", nil)
         }
     }

@@ -6,7 +6,7 @@ import Foundation
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "doctor", abstract: "Checks whether a machine is fit for a node, and says what to mend.",
+        commandName: "doctor", abstract: "Checks whether a machine is fit for a node, and says what to fix.",
         discussion: """
             Takes the options of the node, from the command line, the environment and --config. The status is 1 when \
             a node could not run like this.

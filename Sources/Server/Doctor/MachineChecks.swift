@@ -83,7 +83,7 @@ enum MachineChecks {
             return DoctorFinding(
                 check: check, found: "median \(text(median)) ms, 99th percentile \(text(worst)) ms", verdict: verdict,
                 remedy: verdict == .good
-                    ? nil : "each write waits for it: take a faster disk, or one that nobody shares")
+                    ? nil : "each write waits for it: use a faster disk, or one that nobody shares")
         } catch {
             return DoctorFinding(
                 check: check, found: "\(error)", verdict: .bad, remedy: "let this user write there, or give --data")

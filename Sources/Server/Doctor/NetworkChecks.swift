@@ -57,7 +57,7 @@ struct NetworkChecks {
         return DoctorFinding(
             check: "name of \(peer)", found: resolved?.ipAddress.map { "leads to \($0)" } ?? "does not resolve",
             verdict: resolved == nil ? .bad : .good,
-            remedy: resolved == nil ? "add \(peer.host) to the DNS or to /etc/hosts, or mend --peers" : nil)
+            remedy: resolved == nil ? "add \(peer.host) to the DNS or to /etc/hosts, or fix --peers" : nil)
     }
 
     private func clock(of peer: ListenAddress) async -> DoctorFinding {

@@ -65,7 +65,7 @@ extension HTTPRoutes {
         let group = try body.word("group").map { text in
             guard let group = GroupID(parsing: text) else {
                 throw HTTPProblem.badRequest(
-                    "'\(text)' is no group; write controller, keyvalue or partition-16, or leave it out for all")
+                    "'\(text)' is not a group; write controller, keyvalue or partition-16, or leave it out for all")
             }
             return group
         }
@@ -88,7 +88,7 @@ extension HTTPRoutes {
         _ body: MemberRequest, _ cluster: any ClusterAdministration & ClusterApplicants & ClusterReports
     ) async throws -> Response {
         guard let role = MemberRole(body.role ?? "voter") else {
-            throw HTTPProblem.badRequest("'\(body.role ?? "")' is no role; write voter or learner")
+            throw HTTPProblem.badRequest("'\(body.role ?? "")' is not a role; write voter or learner")
         }
         let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
         if overview.membership.member(named: body.name) != nil {

@@ -11,7 +11,7 @@ extension HTTPRoutes {
         let parameters = try query(request, known: ["group", "index", "from"])
         let name = parameters.first("group").map { String(decoding: $0, as: UTF8.self) } ?? "kv"
         guard let group = Self.group(named: name) else {
-            throw HTTPProblem.badRequest("'\(name)' is no group; use kv, controller or partition-16")
+            throw HTTPProblem.badRequest("'\(name)' is not a group; use kv, controller or partition-16")
         }
         let index = try number("index", in: parameters)
         let from = try number("from", in: parameters)

@@ -58,14 +58,14 @@ extension HTTPRoutes {
         case "stale"?:
             guard let staleness else { return .stale }
             guard let milliseconds = UInt32(staleness), milliseconds > 0 else {
-                throw .badRequest("'\(staleness)' is no maxStaleness; give milliseconds, such as 500")
+                throw .badRequest("'\(staleness)' is not a valid maxStaleness; give milliseconds, such as 500")
             }
             return .bounded(milliseconds: milliseconds)
         case nil, "linearizable"?, "lease"?:
             if staleness != nil { throw .badRequest("'maxStaleness' goes with consistency=stale only") }
             return word == "lease" ? .lease : .linearizable
         case let other?:
-            throw .badRequest("'\(other)' is no consistency; use linearizable, lease or stale")
+            throw .badRequest("'\(other)' is not a consistency level; use linearizable, lease or stale")
         }
     }
 

@@ -139,7 +139,7 @@ extension HTTPRoutes {
                 throw .badRequest("the parameter '\(name)' is not known here; \(NearestName.hint(name, in: known))")
             }
             guard !names[..<place].contains(name) else {
-                throw .badRequest("the parameter '\(name)' stands twice; give it once")
+                throw .badRequest("the parameter '\(name)' appears twice; give it once")
             }
         }
         return parameters

@@ -106,7 +106,7 @@ struct JSONReader {
             guard next == UInt8(ascii: "\"") else { throw failure("a name in quotes is expected here") }
             let name = String(decoding: try string(), as: UTF8.self)
             guard !fields.contains(where: { $0.name == name }) else {
-                throw failure("the name \"\(name)\" stands twice", at: start)
+                throw failure("the name \"\(name)\" appears twice", at: start)
             }
             guard fields.count < Self.fieldsMax else {
                 throw failure("an object has more than \(Self.fieldsMax) names", at: start)
@@ -143,7 +143,7 @@ struct JSONReader {
         let start = position
         _ = take(UInt8(ascii: "-"))
         if take(UInt8(ascii: "0")) {
-            if let byte = next, isDigit(byte) { throw failure("a number has no leading zero") }
+            if let byte = next, isDigit(byte) { throw failure("a number must not have a leading zero") }
         } else {
             try digits()
         }

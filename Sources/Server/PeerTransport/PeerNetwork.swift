@@ -349,7 +349,7 @@ final class PeerNetwork: PeerTransport {
                 silence.withLock { $0[peer] = min(2 * patience, Self.silentChecksMax) }
                 link.tell(.silent)
                 logger.notice(
-                    "nothing is heard from a peer; it is dialled anew",
+                    "nothing is heard from a peer; it is dialled again",
                     metadata: ["peer": "\(member.name)", "for": "\(Self.silenceCheck * patience)"])
             }
         }

@@ -187,7 +187,7 @@ struct StorageRepairCommand: ParsableCommand {
                 "LOST: entries \(report.lastIndex + 1) to \(report.recordedIndex) of \(name), which were durable")
         }
         for kept in report.kept { StandardOutput.write("what is damaged is kept as \(kept)") }
-        StandardOutput.write("\(name) goes on behind entry \(report.lastIndex)")
+        StandardOutput.write("\(name) continues after entry \(report.lastIndex)")
     }
 
     private func save(_ salvage: String, _ to: String) throws {

@@ -14,7 +14,7 @@ struct StorageVerifyCommand: ParsableCommand {
         discussion: """
             Ends with status 1 when something is damaged, or when the files of a node contradict each other. Ends with \
             status 3 when a log ends with an interrupted write, which opening it would cut off: harmless after a \
-            crash, for nothing of it was acknowledged. The stores must not be open. An index file that opening \
+            crash, as none of it was acknowledged. The stores must not be open. An index file that opening \
             rebuilds is named, but is no damage.
             """)
 

@@ -48,8 +48,8 @@ import Testing
         ("{\"strata\":\n{\"id\":}}", "is not JSON", "line 2, column 7"),
         ("{\"strata\":{}} x", "is not JSON", "follows"),
         ("{'strata':{}}", "is not JSON", "a name in quotes"), ("{\"strata\":{},}", "is not JSON", "a name in quotes"),
-        (#"{"strata":{"id":"a","id":"b"}}"#, "\"id\" stands twice", "column 21"),
-        (#"{"strata":{},"strata":{}}"#, "stands twice", "strata"),
+        (#"{"strata":{"id":"a","id":"b"}}"#, "\"id\" appears twice", "column 21"),
+        (#"{"strata":{},"strata":{}}"#, "appears twice", "strata"),
         // The wrong shape.
         ("[]", "a list", "an object is expected"), ("null", "null", "an object is expected"),
         ("{}", "no \"strata\"", "write"),
@@ -170,7 +170,7 @@ import Testing
         ("strata:\n  join: yes", "line 2: 'strata.join' is the text \"yes\"", "true or false"),
         ("strata:\n  port: 0x10", "line 2: 'strata.port' is the text \"0x10\"", "whole"),
         ("strata:\n  id:", "line 2: 'strata.id' is null", "no such key"),
-        ("strata:\n  id: a\n  id: b", "is not YAML", "stands twice"), ("strata: [", "is not YAML", "line"),
+        ("strata:\n  id: a\n  id: b", "is not YAML", "appears twice"), ("strata: [", "is not YAML", "line"),
         (
             "a: &a [x,x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"
                 + "c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\n"

@@ -127,7 +127,7 @@ import Testing
         ("POST", "/set", #"{"key":"","value":"a"}"#, 400, "the key is empty"),
         ("GET", "/get", "", 400, "'key' is missing"),
         ("GET", "/get?key=", "", 400, "the key is empty"),
-        ("GET", "/get?key=a&consistency=fresh", "", 400, "'fresh' is no consistency"),
+        ("GET", "/get?key=a&consistency=fresh", "", 400, "'fresh' is not a consistency level"),
         ("GET", "/get?key=%4", "", 400, "broken percent escape"),
         ("GET", "/get?key=%zz", "", 400, "broken percent escape"),
         ("GET", "/put?key=a", "", 400, "'val' is missing"),

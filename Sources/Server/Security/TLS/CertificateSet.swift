@@ -33,7 +33,7 @@ struct CertificateFiles: Equatable, Sendable {
         defer { close(descriptor) }
         let handle = FileHandle(fileDescriptor: descriptor, closeOnDealloc: false)
         guard let data = try? handle.read(upToCount: fileBytesMax + 1), (1...fileBytesMax).contains(data.count) else {
-            throw .configuration("\(setting.flag) \(path) is no file of 1 to \(fileBytesMax) bytes; give a PEM file")
+            throw .configuration("\(setting.flag) \(path) is not a file of 1 to \(fileBytesMax) bytes; give a PEM file")
         }
         return Array(data)
     }

@@ -44,7 +44,7 @@ final class BootstrapToken: Service {
             if Secret.areEqual(digest, state.digest) { return nil }
             state.failures.add(1, to: host, now: now)
             return AccessRefusal(
-                .unauthenticated, "the bootstrap token is wrong or used up; take the one of the node that you ask")
+                .unauthenticated, "the bootstrap token is wrong or used up; use the one of the node that you ask")
         }
     }
 
@@ -81,7 +81,7 @@ final class BootstrapToken: Service {
         } catch {
             guard !state.withLock({ exchange(&$0.hasWarned, with: true) }) else { return true }
             logger.error(
-                "the bootstrap token's file can't be used; mend it, and the node reads it again",
+                "the bootstrap token's file can't be used; fix it, and the node reads it again",
                 metadata: ["file": file, "why": "\(error)"])
         }
         return true
