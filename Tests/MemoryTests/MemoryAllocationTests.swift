@@ -1,10 +1,10 @@
-// Pieces of kilobytes: disjoint, aligned, given back to whom they came from, used again, and counted.
+// Allocations are disjoint, aligned, returned to their allocator, reused, and counted.
 import Glibc
 import Testing
 
 @testable import Memory
 
-/// Counters belong to the process, and other suites allocate too: each of these tests has a process of its own.
+/// The counters are process-wide and other suites allocate too, so each test that reads them runs in its own process.
 @Suite struct MemoryAllocationTests {
     @Test func allocationsAreDisjointAndKeepTheirContent() async {
         await #expect(processExitsWith: .success) {
@@ -17,7 +17,7 @@ import Testing
         let before = MemoryCounters.shared.read(kind, .block)
         var allocations: [(address: UnsafeMutableRawPointer, bytes: Int)] = []
         for number in 0..<600 {
-            // Every seventh is larger than a slab's pieces; some are freed in between.
+            // Every seventh allocation is too large for a slab. Some are freed along the way.
             let bytes = number % 7 == 6 ? 40_000 + number * 100 : 1 + number * 37 % 9000
             let address = try MemoryAllocation.allocate(bytes: bytes, from: kind)
             #expect(Int(bitPattern: address) % MemoryAllocation.alignment == 0)
@@ -54,7 +54,7 @@ import Testing
             MemoryAllocation.free(allocation)
         }
         #expect(MemoryCounters.shared.read(.arena, .block).mapped - mapped <= PageSource.hugePageBytes)
-        // A piece that fits its size well: a block of 4 KiB with its trailer costs 3 % more than itself.
+        // A 4 KiB block with its trailer has at most 3% overhead.
         let allocation = try MemoryAllocation.allocate(bytes: 4104, from: .arena)
         #expect(MemoryAllocation.heldBytes(allocation) <= 4224)
         MemoryAllocation.free(allocation)
