@@ -1,4 +1,4 @@
-// The code in the client's articles compiles: each block appears in a program in Examples, which the tests build.
+// The code in the DocC articles compiles: each block appears in a program in Examples, which the tests build.
 import Foundation
 import Testing
 
@@ -22,8 +22,8 @@ import Testing
 
     @Test func articlesShowCodeOfTheExamples() throws {
         let examples = try texts(in: "Examples", ".swift").values.map(lines)
-        let articles = try texts(in: "Sources/Client/StrataClient.docc", ".md")
-        #expect(articles.count == 5)
+        let articles = try texts(in: "Sources", ".md")
+        #expect(articles.count == 10)
         for (name, article) in articles {
             let blocks = article.components(separatedBy: "```swift\n").dropFirst().map {
                 lines($0.components(separatedBy: "```")[0])
