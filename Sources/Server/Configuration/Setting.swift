@@ -56,7 +56,7 @@ struct Setting: Hashable, Sendable {
     static let fileVariable = "STRATA_CONFIG"
 
     static let id = Setting(
-        "id", kind: .name, standard: "stored, or made up", help: "The node's name, which its data folder keeps.")
+        "id", kind: .name, standard: "stored, or made up", help: "The node's name, which is stored in its data folder.")
     static let address = Setting(
         "address", kind: .address, standard: "127.0.0.1:9092",
         help: "Where gRPC listens, for clients and peers: host:port, or :port for loopback.")
@@ -64,7 +64,7 @@ struct Setting: Hashable, Sendable {
         "advertise", kind: .advertised, standard: "the address",
         help:
             "Where peers and clients reach this node when that is not where it listens: host:port of gRPC, or a host; "
-            + "for others http=, resp= and peers=host:port.")
+            + "for the other listeners add http=, resp= or peers=host:port.")
     static let port = Setting(
         "port", kind: .number(0...65_535, unit: "port"), standard: "9092", help: "Short for --address 127.0.0.1:<port>."
     )
@@ -73,47 +73,49 @@ struct Setting: Hashable, Sendable {
         help: "Where HTTP listens: host:port or :port.")
     static let resp = Setting(
         "resp", kind: .address, standard: "127.0.0.1:6379; off with peers",
-        help: "Where the plain-text (RESP) listener is: host:port or :port.")
+        help: "Where RESP (the Redis protocol) listens: host:port or :port.")
     static let peers = Setting(
         "peers", kind: .peers, standard: "none: a cluster of one",
-        help: "gRPC addresses of the other nodes, separated by commas; id=host:port is the only way taken to that node."
+        help: "gRPC addresses of the other nodes, separated by commas; id=host:port pins that node's address."
     )
     static let peerPort = Setting(
         "peer", "port", kind: .number(0...65_535, unit: "port"), standard: "0: any free one",
-        help: "Port on which framed TCP of peers arrives; they are told.")
+        help: "The port for framed TCP from peers, which learn it in the handshake.")
     static let join = Setting(
         "join", kind: .flag, standard: "false",
         help: "Wait to be added to the cluster that --peers belong to, instead of forming one with them.")
     static let transport = Setting(
         "transport", kind: .words(PeerTransportKind.self), standard: "tcp",
-        help: "How peers talk: tcp (framed, faster) or grpc.")
+        help: "The transport between nodes: tcp (framed, faster) or grpc.")
     static let engine = Setting(
-        "engine", kind: .words(StorageEngineKind.self), standard: "lsm", help: "What keeps the keys: lsm or hashlog.")
+        "engine", kind: .words(StorageEngineKind.self), standard: "lsm",
+        help: "The storage engine for keys: lsm or hashlog.")
     static let compression = Setting(
         "compression", kind: .word(BlockCompression.allCases.map(\.name)), standard: "none",
-        help: "How the lsm engine packs its files: none, lz4 (fast) or zstd (smaller); older files stay as they are.")
+        help: "Compression of the lsm engine's files: none, lz4 (fast) or zstd (smaller); older files stay as they are."
+    )
     static let io = Setting(
-        "io", kind: .words(IOBackendKind.self), standard: "posix", help: "Who does disk I/O: posix, uring or auto.")
+        "io", kind: .words(IOBackendKind.self), standard: "posix", help: "The disk I/O backend: posix, uring or auto.")
     static let allocator = Setting(
         "allocator", kind: .words(AllocatorKind.self), standard: "arena",
-        help: "Where the store takes its memory: arena, jemalloc or system.")
+        help: "The store's memory allocator: arena, jemalloc or system.")
     static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
     static let stallLimit = Setting(
         "stall", "limit", kind: .number(50...60_000, unit: "milliseconds"), standard: "500", isReloadable: true,
         help:
-            "Milliseconds after which a log write that is not done counts as a stuck disk, and the node stops leading.")
+            "Milliseconds after which an unfinished log write counts as a stuck disk, and the node stops leading.")
     static let heartbeatInterval = Setting(
         "heartbeat", "interval", kind: .number(10...10_000, unit: "milliseconds"), standard: "50",
         help: "Milliseconds between two heartbeats of a leader; the same on all nodes.")
     static let electionTimeout = Setting(
         "election", "timeout", kind: .number(50...60_000, unit: "milliseconds"), standard: "150",
         help: "Milliseconds without a leader before another is elected, at least 3 heartbeats; the same on all nodes. "
-            + "Grows by itself where messages take longer.")
+            + "Grows automatically on slow networks.")
     static let logRetained = Setting(
         "log", "retained", kind: .number(1...UInt64(Int64.max), unit: "bytes"), standard: "268435456",
-        help: "Bytes of the key-value group's log that stay for nodes that lag.")
+        help: "Bytes of the key-value group's log that are kept for lagging nodes.")
     static let snapshotRate = Setting(
         "snapshot", "rate", kind: .number(1...UInt64(Int64.max), unit: "bytes a second"), standard: "134217728",
         isReloadable: true,
@@ -124,25 +126,25 @@ struct Setting: Hashable, Sendable {
             + "to the earlier version.")
     static let fault = Setting(
         "fault", kind: .faults, standard: "none",
-        help: "For experiments: what the disk does wrong, such as power-loss (kill -9 forgets what was not synced).")
+        help: "For experiments: disk faults to inject, such as power-loss (kill -9 forgets what was not synced).")
     static let data = Setting(
         "data", kind: .text, standard: "data, or data/<id>", help: "The data folder.")
     static let logLevel = Setting(
         "log", "level", kind: .word(Logger.Level.allCases.map(\.rawValue)), standard: "info", isReloadable: true,
-        help: "The least that the log holds: trace, debug, info, notice, warning, error or critical.")
+        help: "The lowest level that is logged: trace, debug, info, notice, warning, error or critical.")
     static let logFormat = Setting(
         "log", "format", kind: .words(LogFormat.self), standard: "text",
-        help: "How the lines of the log look: text, or json for programs.")
+        help: "The log format: text, or json for programs.")
     static let traceFile = Setting(
         "trace", "file", kind: .text, standard: "none: no traces",
         help: "Where spans of requests are written, as lines of OTLP JSON.")
     static let traceSampling = Setting(
         "trace", "sampling", kind: .number(0...UInt64(Int64.max), unit: "requests"), standard: "1000",
-        help: "Of the requests whose clients send no traceparent, one of so many is traced; 0: none.")
+        help: "Traces one in this many requests that have no traceparent; 0: none.")
 
     static let rack = Setting(
         "rack", kind: .name, standard: "none",
-        help: "Where the node stands, such as a rack or a zone: replicas of a partition go to different ones.")
+        help: "The node's failure domain, such as a rack or a zone: replicas of a partition go to different ones.")
 
     static let all: [Setting] =
         [

@@ -61,7 +61,8 @@ enum GRPCServerSettings {
             config.channelDebuggingCallbacks.onAcceptHTTP2Stream = { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(
-                        MessageLimit(bytesMax: requestBytesMax), position: .first)
+                        MessageLimit(bytesMax: requestBytesMax, account: gate.accept(stream: channel)), position: .first
+                    )
                 }
             }
         }

@@ -1,7 +1,8 @@
 // Ends a call whose message is too large with RESOURCE_EXHAUSTED and a sentence that names the limit. The gRPC
 // transport would close the stream silently, and the client would assume a broken connection and retry. The handler
 // reads only the five-byte prefix of each message and never buffers the message. It also ends a call whose client takes
-// too long to send one message.
+// too long to send one message. On a secured node it counts the bytes of unfinished messages against the node's budget.
+import GRPCCore
 import NIOCore
 import NIOHPACK
 import NIOHTTP2
@@ -14,13 +15,29 @@ final class MessageLimit: ChannelDuplexHandler {
     typealias OutboundIn = HTTP2Frame.FramePayload
     typealias OutboundOut = HTTP2Frame.FramePayload
 
+    /// The budget of unfinished bytes, and the connection that they count for.
+    typealias Account = (budget: SharedBudget, connection: AcceptedConnection)
+
+    /// On a secured node, the largest message of a method that carries no values or records. It holds an offset for
+    /// each of a cluster's 10,000 partitions, with the longest topic names.
+    static let controlBytesMax = 4 * 1024 * 1024
+    private static let bulkPaths: [String] = [
+        Strata_V1_KeyValue.Method.Put.descriptor, Strata_V1_LogBroker.Method.Produce.descriptor,
+        Strata_V1_LogBroker.Method.ProduceStream.descriptor,
+    ].map { "/" + $0.fullyQualifiedMethod }
+
     /// A message's prefix: one byte for the compression flag, four for the length.
     private static let prefixBytes = 5
     /// RESOURCE_EXHAUSTED.
     private static let statusCode = "8"
     private static let senderPeriod = TimeAmount.seconds(15)
 
-    private let bytesMax: Int
+    private var bytesMax: Int
+    private let account: Account?
+    /// Bytes that this stream holds of the budget.
+    private var heldBytes = 0
+    /// The length of the current message.
+    private var messageBytes = 0
     /// Bytes seen of the prefix of the next message.
     private var prefixSeen = 0
     private var length: UInt32 = 0
@@ -34,7 +51,8 @@ final class MessageLimit: ChannelDuplexHandler {
     private var unfinished = UnfinishedRequest()
     private var senderCheck: Scheduled<Void>?
 
-    init(bytesMax: Int) {
+    init(bytesMax: Int, account: Account? = nil) {
+        self.account = account
         self.bytesMax = bytesMax
     }
 
@@ -46,6 +64,12 @@ final class MessageLimit: ChannelDuplexHandler {
         {
             return refuse(length, context)
         }
+        if account != nil, case .headers(let frame) = unwrapInboundIn(data),
+            !Self.bulkPaths.contains(frame.headers.first(name: ":path") ?? "")
+        {
+            bytesMax = min(bytesMax, Self.controlBytesMax)
+        }
+        hold(left > 0 ? messageBytes - left : 0)
         isReading = false
         if left > 0, senderCheck == nil { watchSender(context) }
         context.fireChannelRead(data)
@@ -59,6 +83,18 @@ final class MessageLimit: ChannelDuplexHandler {
     func handlerRemoved(context: ChannelHandlerContext) {
         senderCheck?.cancel()
         senderCheck = nil
+        hold(0)
+    }
+
+    /// Sets this stream's part of the budget. A message that arrives in one frame takes no lock.
+    private func hold(_ bytes: Int) {
+        guard let account, bytes != heldBytes else { return }
+        if bytes > heldBytes {
+            account.budget.acquire(bytes - heldBytes, for: account.connection)?.evictSoon()
+        } else {
+            account.budget.release(heldBytes - bytes, of: account.connection)
+        }
+        heldBytes = bytes
     }
 
     private func watchSender(_ context: ChannelHandlerContext) {
@@ -98,6 +134,7 @@ final class MessageLimit: ChannelDuplexHandler {
             guard prefixSeen == Self.prefixBytes else { continue }
             if Int(length) > bytesMax { return length }
             (left, prefixSeen, length) = (Int(length), 0, 0)
+            messageBytes = left
             messageCount &+= 1
         }
         return nil

@@ -24,6 +24,8 @@ struct HTTPRequestContext: RequestContext {
 struct HTTPBody {
     /// A value may come escaped or as base64, which makes it longer.
     static let bytesMax = KeyValueLimits.valueBytesMax / 2 * 3 + KeyValueLimits.keyBytesMax
+    /// JSON values of one body. The longest list that a route accepts is that of a role's permissions.
+    static let valuesMax = 4096
 
     private let fields: [JSONValue.Field]
     /// A valid body, shown in error messages.
@@ -38,7 +40,7 @@ struct HTTPBody {
         context.caller.count(bytes: body.readableBytes)
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
             do throws(JSONFailure) {
-                return .success(try JSONReader.read(bytes))
+                return .success(try JSONReader.read(bytes, valuesMax: Self.valuesMax))
             } catch {
                 return .failure(error)
             }

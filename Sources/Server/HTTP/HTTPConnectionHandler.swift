@@ -21,6 +21,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     static let headFieldBytesMax = 200 * 1024
     static let headBytesMax = 256 * 1024
     static let headFieldsMax = 200
+    /// Unanswered requests of a connection that has not authenticated to a secured node.
+    static let strangerRequestsMax = 8
     /// How much, and for how long, a client may keep sending after the last answer before it is disconnected.
     static let drainedBytesMax = 64 * 1024 * 1024
     static let drainTimeMax = TimeAmount.seconds(30)
@@ -55,6 +57,9 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     private var drainUntil = NIODeadline.distantFuture
     private var lastRead = NIODeadline.now()
     private var timer: Scheduled<Void>?
+    private let connection: AcceptedConnection?
+
+    init(connection: AcceptedConnection? = nil) { self.connection = connection }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         timer?.cancel()
@@ -68,6 +73,10 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
         switch part {
         case .head(let head):
             if let problem = Self.problem(of: head) { return refuse(problem.0, problem.1, context) }
+            if exchanges.count >= Self.strangerRequestsMax, connection?.isUnauthenticated == true {
+                return refuse(
+                    .tooManyRequests, "too many requests before authentication; wait for the first answer", context)
+            }
             isReading = true
             let isOld = Self.isOld(head.version)
             exchanges.append(

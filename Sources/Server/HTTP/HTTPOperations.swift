@@ -35,8 +35,10 @@ extension OperationMetrics {
             let response = if let span { try await span.around(answer) } else { try await answer() }
             record(since: begun, RequestOutcome(response.status.code))
             span?.end(RequestOutcome(response.status.code))
-            let received = request.headers[.contentLength].flatMap { Int($0) } ?? 0
-            count(received: max(received, 0), sent: response.body.contentLength ?? 0)
+            // Anybody can claim a length in a GET or a HEAD of a public route, which reads no body.
+            let isCounted = request.method != .get && request.method != .head
+            let received = isCounted ? request.headers[.contentLength].flatMap { Int($0) } ?? 0 : 0
+            count(received: min(max(received, 0), HTTPBody.bytesMax), sent: response.body.contentLength ?? 0)
             return response
         } catch {
             let outcome = RequestOutcome((error as? any HTTPResponseError)?.status.code ?? 500)

@@ -6,6 +6,7 @@
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
 // Any node answers. A change returns once the desired membership is stored; the groups reconcile in the background.
+import AccessControl
 import Cluster
 import Foundation
 import HTTPTypes
@@ -44,6 +45,8 @@ extension HTTPRoutes {
         let cluster = try administration()
         let body = try await HTTPBody(
             of: request, context, known: ["name", "role"], example: #"{"name":"node4","role":"voter"}"#)
+        // The permission may have been revoked while the body arrived.
+        try context.caller.require(.manage, .cluster)
         let member = MemberRequest(name: try body.required("name"), role: try body.word("role"))
         return try await context.caller.audited("member.add", "node:" + member.name, detail: member.role ?? "voter") {
             try await declare(member, cluster)
@@ -61,6 +64,8 @@ extension HTTPRoutes {
         let cluster = try administration()
         let body = try await HTTPBody(
             of: request, context, known: ["to", "group"], example: #"{"to":"node2","group":"keyvalue"}"#)
+        // The permission may have been revoked while the body arrived.
+        try context.caller.require(.manage, .cluster)
         let target = try body.required("to")
         let group = try body.word("group").map { text in
             guard let group = GroupID(parsing: text) else {

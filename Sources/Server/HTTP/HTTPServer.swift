@@ -91,9 +91,9 @@ private struct HTTPConnections: ServerChildChannel {
         http.setup(channel: channel, logger: logger).flatMapThrowing { value in
             let pipeline = channel.pipeline.syncOperations
             let codec = try pipeline.handler(type: HTTP1ToHTTPServerCodec.self)
-            try pipeline.addHandler(HTTPConnectionHandler(), position: .before(codec))
             try ConnectionMeter.install(on: channel, metrics)
-            try gate.accept(channel, on: .http)
+            let connection = try gate.accept(channel, on: .http)
+            try pipeline.addHandler(HTTPConnectionHandler(connection: connection), position: .before(codec))
             return value
         }
     }

@@ -21,11 +21,14 @@ struct JSONReader {
     private let bytes: UnsafeRawBufferPointer
     private var position = 0
     private var depth = 0
+    private var valueCount = 0
+    private let valuesMax: Int
 
     /// Parses a whole document. Only whitespace may follow it.
+    /// - Parameter valuesMax: the most values at all depths. A value needs far more memory than its text.
     /// - Complexity: O(n) in the bytes, O(m²) in the names of one object, which are few.
-    static func read(_ bytes: UnsafeRawBufferPointer) throws(JSONFailure) -> JSONValue {
-        var reader = JSONReader(bytes: bytes)
+    static func read(_ bytes: UnsafeRawBufferPointer, valuesMax: Int = .max) throws(JSONFailure) -> JSONValue {
+        var reader = JSONReader(bytes: bytes, valuesMax: valuesMax)
         reader.skipBlanks()
         let value = try reader.value()
         reader.skipBlanks()
@@ -44,7 +47,8 @@ struct JSONReader {
         return try result.get()
     }
 
-    private init(bytes: UnsafeRawBufferPointer) {
+    private init(bytes: UnsafeRawBufferPointer, valuesMax: Int) {
+        self.valuesMax = valuesMax
         self.bytes = bytes
     }
 
@@ -67,6 +71,8 @@ struct JSONReader {
     }
 
     private mutating func value() throws(JSONFailure) -> JSONValue {
+        valueCount += 1
+        guard valueCount <= valuesMax else { throw failure("it has more than \(valuesMax) values") }
         switch next {
         case UInt8(ascii: "{"): return .object(try object())
         case UInt8(ascii: "["): return .array(try list())

@@ -40,8 +40,12 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
             logger.warning(
                 "refused a peer", metadata: ["peer": "\(request.identity.address)", "why": "\(refusal.why)"])
         }
+        if let refusal, let accepted { connections.recordRefusal(of: accepted, why: refusal.why) }
         if refusal == nil {
-            accepted?.markAuthenticated()
+            // A removed node may ask to join again, but it keeps a stranger's limits until it is added.
+            if directory.trust(in: accepted).refusal(asAnswerFor: nil, in: directory.cluster) == nil {
+                accepted?.markAuthenticated()
+            }
             let (member, level) = (view.member.id, request.identity.featureLevel)
             // A joining node chooses its own Raft ID, and must not use it to impersonate a member.
             let owner = directory.cluster?.membership.member(member)?.member.name
@@ -84,6 +88,7 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         if let host = connection?.host, refused.isWorthALine("\(host) \(why)", why, now: MonotonicClock.now()) {
             logger.warning("refused a peer's certificate", metadata: ["from": "\(host)", "why": "\(why)"])
         }
+        if let connection { connections.recordRefusal(of: connection, why: why) }
         return RPCError(code: .unauthenticated, message: PeerTrust.strangerSentence)
     }
 
@@ -106,6 +111,7 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
             if refused.isWorthALine(name, refusal.why, now: MonotonicClock.now()) {
                 logger.warning("refused a peer's stream", metadata: ["peer": "\(name)", "why": "\(refusal.why)"])
             }
+            if let accepted { connections.recordRefusal(of: accepted, why: refusal.why) }
             throw RPCError(code: .permissionDenied, message: refusal.told)
         }
         accepted?.markAuthenticated()

@@ -1,7 +1,7 @@
 // The receiving side of the TCP transport. The handshake advertises its port, which the kernel chooses unless it is
 // configured. A connection's first frame identifies the caller and is checked like a handshake; a stranger is
-// disconnected and logged. The listener never answers. With TLS it reads no frame from a caller without a node
-// certificate.
+// disconnected and logged. The listener never answers. Where TLS is required, it reads no frame from a caller without
+// a node certificate.
 import Base
 import Cluster
 import Logging
@@ -45,7 +45,7 @@ struct TCPPeerListener: Service {
                     try channel.pipeline.syncOperations.addHandler(
                         PeerFrameReceiver(
                             directory: directory, inbox: inbox, snapshots: snapshots, accepted: accepted,
-                            refused: refused, logger: logger))
+                            gate: connections, refused: refused, logger: logger))
                 }
             }
         do {
@@ -71,6 +71,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     private let inbox: HostInbox
     private let snapshots: SnapshotReceivers
     private let accepted: AcceptedConnection?
+    private let gate: ConnectionGate?
     private let refused: RefusedPeers
     private let logger: Logger
     private var cutter = PeerFrameCutter(frameBytesMax: PeerLimits.helloBytesMax)
@@ -83,9 +84,10 @@ final class PeerFrameReceiver: ChannelInboundHandler {
 
     init(
         directory: PeerDirectory, inbox: HostInbox, snapshots: SnapshotReceivers, accepted: AcceptedConnection? = nil,
-        refused: RefusedPeers = RefusedPeers(), logger: Logger
+        gate: ConnectionGate? = nil, refused: RefusedPeers = RefusedPeers(), logger: Logger
     ) {
         self.accepted = accepted
+        self.gate = gate
         self.refused = refused
         self.directory = directory
         self.inbox = inbox
@@ -131,6 +133,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
                 let from = context.remoteAddress.map { "\($0)" } ?? "?"
                 logger.warning("refused a peer's connection", metadata: ["from": "\(from)", "why": "\(error)"])
             }
+            if connection == nil, let accepted { gate?.recordRefusal(of: accepted, why: "\(error)") }
             isClosed = true
             context.channel.closeAtOnce()
         }

@@ -1,5 +1,6 @@
 // Applies ``GRPCRules`` to each call: it identifies the caller, checks each message, counts the rates, and records
-// administrative calls. No message of a stranger is decoded, and no service sees a message that was not checked.
+// administrative calls. The services behind it never see an unchecked message, and no stranger's message is decoded for
+// them. `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
 import AccessControl
 import Foundation
 import GRPCCore
@@ -81,7 +82,8 @@ struct AccessInterceptor: ServerInterceptor {
         // gRPC names the kind of address first: ipv4:10.0.0.7:51334.
         let address = String(context.remotePeer.drop { $0 != ":" }.dropFirst())
         return RequestOrigin(
-            listener: .grpc, host: (try? ListenAddress(parsing: address))?.host ?? "", address: address)
+            listener: .grpc, host: AcceptedConnection.host(of: (try? ListenAddress(parsing: address))?.host ?? ""),
+            address: address)
     }
 
     /// A streaming method runs while its answers are written, after the interceptor has returned.

@@ -165,9 +165,10 @@ final class Caller: Sendable {
     ///   - action: such as `user.add`.
     ///   - resource: such as `user:ada`.
     func record(_ action: String, _ resource: String, _ outcome: AuditEvent.Outcome, detail: String = "") {
-        authenticator.audit?.record(
-            change: AuditEvent(origin, user: user, action: action, resource: resource, outcome.rawValue, detail: detail)
-        )
+        guard let audit = authenticator.audit else { return }
+        let event = AuditEvent(origin, user: user, action: action, resource: resource, outcome.rawValue, detail: detail)
+        // Failures are cheap to cause, so they must not rotate real changes out of the log.
+        if outcome == .failed { audit.record(refusal: event, from: origin.host) } else { audit.record(change: event) }
     }
 
     /// Makes an administrative change, and records it with its outcome.

@@ -4,12 +4,12 @@
 /// Where a request comes from.
 struct RequestOrigin: Sendable {
     var listener: Advertised.Listener
-    /// The client's IP address.
+    /// The client's IP address; for IPv6 its /64 network.
     var host = ""
-    /// The same with the port.
+    /// The full IP address with the port.
     var address = ""
     var certificate: CertificateIdentity?
-    /// Nil once the connection has closed.
+    /// Nil if the connection had closed before the request was seen. A later close does not clear it.
     var connection: AcceptedConnection?
 }
 

@@ -1,6 +1,8 @@
 // Keeps the pages of other sites from using a visitor's browser against a node. The browser reaches loopback and
-// private networks, and presents its client certificate by itself. This holds with and without security. A program
-// that sends none of a browser's fields must not be affected, except by the rule for `Host`.
+// private networks, and presents its client certificate by itself. The rules apply with and without security, but DNS
+// rebinding is not stopped under --insecure-listen, where the node can't know its names.
+//
+// A program that sends none of a browser's fields must not be affected, except by the rule for `Host`.
 import HTTPTypes
 
 /// Recognises requests that another site has caused.
@@ -15,7 +17,7 @@ enum CrossSite {
         let (fields, authority) = (request.headerFields, request.authority ?? "")
         if let site = fields[fetchSite] {
             guard site == "same-origin" || site == "none" else { return foreign }
-        } else if request.method == .get, fields[.userAgent]?.hasPrefix("Mozilla/") == true,
+        } else if request.method == .get, isBrowser(fields[.userAgent] ?? ""),
             request.path?.drop(while: { $0 == "/" }).hasPrefix("put") == true
         {
             // Over plain HTTP beyond loopback, a browser does not say which page has asked for an image.
@@ -28,6 +30,11 @@ enum CrossSite {
         guard let hostNames, !isOwn(authority, hostNames) else { return nil }
         return AccessRefusal(
             .denied, "this node does not know the name in Host; use localhost, or give the name with --advertise")
+    }
+
+    /// PowerShell's user agent begins like a browser's.
+    private static func isBrowser(_ agent: String) -> Bool {
+        agent.hasPrefix("Mozilla/") && !agent.contains("PowerShell/")
     }
 
     /// With DNS rebinding, a site points its own name at the node and so becomes the same origin. It can't do that with

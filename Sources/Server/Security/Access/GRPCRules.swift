@@ -52,7 +52,7 @@ struct GRPCRule: Sendable {
         GRPCRule(type, shape, audit: audit, subject: resource) { message, caller in
             let resource = resource(message)
             try caller.require(action, resource)
-            // It holds the state of all groups, which a permission for `topic:*` does not cover.
+            // This internal topic holds the state of all consumer groups, so `topic:*` is not enough for it.
             if case .topic(TopicRecord.consumerGroups) = resource { try caller.requireAdministrator() }
         }
     }

@@ -12,10 +12,10 @@ import Synchronization
 
 /// The cache and the throttle in front of a ``PasswordHasher``.
 final class PasswordChecks: Sendable {
-    /// What an attempt came to.
+    /// The result of an attempt.
     enum Verdict: Sendable {
         case right, wrong
-        /// The password was not looked at.
+        /// The password was not verified: too many attempts have failed, or the hasher's queue is full.
         case throttled
     }
 

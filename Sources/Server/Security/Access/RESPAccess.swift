@@ -49,7 +49,8 @@ struct RESPAccess {
             if let failure = caller.failure(usingSession: session) { return .reply(RESPReply(failure: failure)) }
             return request
         } catch {
-            // Behind a MULTI that was refused for the moment only, the transaction's commands would run one by one.
+            // Let MULTI pass a temporary refusal, such as a rate limit. Otherwise the connection would not know that
+            // a transaction has begun, and would run the commands that follow one by one.
             if case .multi = request, error.reason != .unauthenticated { return request }
             return .reply(RESPReply(error))
         }

@@ -1,5 +1,6 @@
 // What the front ends know of a connection: where it comes from, and what its handshake has proved. The certificate is
 // set before the first byte reaches a front end, and never changes afterwards. Any thread may use it.
+import Foundation
 import NIOCore
 import Synchronization
 
@@ -8,7 +9,7 @@ final class AcceptedConnection: Sendable {
     /// Grows with each connection of a gate.
     let id: UInt64
     let listener: Advertised.Listener
-    /// The client's IP address.
+    /// The client as limits count it; see ``host(of:)``.
     let host: String
     /// The client's IP address and port.
     let address: String
@@ -21,12 +22,28 @@ final class AcceptedConnection: Sendable {
         let host = channel.remoteAddress?.ipAddress ?? "unknown"
         self.id = id
         self.listener = listener
-        self.host = host
+        self.host = Self.host(of: host)
         address = ListenAddress(host: host, port: channel.remoteAddress?.port ?? 0).description
         self.channel = channel
         self.awaitsAuthentication = Atomic(awaitsAuthentication)
     }
 
+    /// The IP address, or for IPv6 its /64 network: one machine can use every address in it. Loopback and IPv4-mapped
+    /// addresses, whose first 64 bits are zero, stay as they are.
+    static func host(of ip: String) -> String {
+        guard ip.utf8.contains(UInt8(ascii: ":")), case .v6(let parsed)? = try? SocketAddress(ipAddress: ip, port: 0)
+        else { return ip }
+        // The bytes are copied before the pointer ends.
+        let prefix = withUnsafeBytes(of: parsed.address.sin6_addr) { Array($0.prefix(8)) }
+        guard prefix.contains(where: { $0 != 0 }),
+            let network = try? SocketAddress(
+                packedIPAddress: ByteBuffer(bytes: prefix + [UInt8](repeating: 0, count: 8)), port: 0)
+        else { return ip }
+        return (network.ipAddress ?? ip) + "/64"
+    }
+
+    /// Whether the node is secured and has seen no valid credentials on this connection.
+    var isUnauthenticated: Bool { awaitsAuthentication.load(ordering: .relaxed) }
     /// Whether a TLS handshake is done.
     var isEncrypted: Bool { handshake.withLock { $0.isDone } }
     /// Whom the client's verified certificate names; nil without one.
@@ -49,6 +66,9 @@ final class AcceptedConnection: Sendable {
     /// Records what the TLS handshake has verified.
     func completeHandshake(certificate: CertificateIdentity?) { handshake.withLock { $0 = (true, certificate) } }
 
-    /// Ends a stranger to make room.
+    /// Ends the connection to make room.
     func evict() { channel.pipeline.fireUserInboundEventTriggered(SocketGuard.Event.evicted) }
+
+    /// The same after the current read. An HTTP/2 stream must not close its connection while a frame is delivered.
+    func evictSoon() { channel.eventLoop.execute { self.evict() } }
 }

@@ -30,6 +30,8 @@ final class ConnectionGate: Sendable {
     /// Whether a connection is a stranger until it is marked as authenticated.
     let isSecured: Bool
 
+    private let strangerStreams = SharedBudget(totalMax: ConnectionLimits.strangerStreamsMax)
+    private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)
     private let newest = Atomic<UInt64>(0)
     /// Requests read it. It has its own lock, so that they never wait for the table during a flood.
     private let index = Mutex(Index())
@@ -79,6 +81,18 @@ final class ConnectionGate: Sendable {
                 SocketGuard(connection, gate: self, certificates: certificates, barrier: barrier), position: .first)
         }
         return connection
+    }
+
+    /// Counts a new HTTP/2 stream if it is a stranger's. Call it on the connection's event loop.
+    /// - Returns: where the stream's unfinished messages count; nil for a node certificate, or without security.
+    func accept(stream: any Channel) -> MessageLimit.Account? {
+        guard isSecured, let parent = stream.parent, let connection = connection(of: parent) else { return nil }
+        if connection.isUnauthenticated {
+            strangerStreams.acquire(1, for: connection)?.evictSoon()
+            stream.closeFuture.whenComplete { [strangerStreams] _ in strangerStreams.release(1, of: connection) }
+        }
+        if case .node = connection.certificate { return nil }
+        return (unfinishedBytes, connection)
     }
 
     /// From now on, certificates that a handshake refuses are recorded in this log.
@@ -139,12 +153,20 @@ extension ConnectionGate {
 
     func allowLongHead(_ connection: AcceptedConnection) -> Bool { table.withLock { $0.allowLongHead(connection) } }
 
-    func trust(_ connection: AcceptedConnection) { table.withLock { $0.trust(connection) } }
+    func trust(_ connection: AcceptedConnection) {
+        table.withLock { $0.trust(connection) }
+        strangerStreams.release(.max, of: connection)
+    }
 
     func recordRefusedCertificate(of connection: AcceptedConnection) {
+        recordRefusal(of: connection, why: "the certificate is expired or not trusted")
+    }
+
+    /// Writes a refused certificate or peer to the audit log.
+    func recordRefusal(of connection: AcceptedConnection, why: String) {
         let event = AuditEvent(
             RequestOrigin(connection, on: connection.listener), user: nil, action: "authenticate", resource: "",
-            AccessRefusal.Reason.unauthenticated.rawValue, detail: "the certificate is expired or not trusted")
+            AccessRefusal.Reason.unauthenticated.rawValue, detail: why)
         audit.withLock { $0 }?.record(refusal: event, from: connection.host)
     }
 

@@ -11,6 +11,10 @@ struct ConnectionLimits: Hashable, Sendable {
     static let strangerBytesMax = 32 * 1024
     /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may come last.
     static let longHeadsMax = 32
+    /// Open HTTP/2 streams of all strangers of a secured node.
+    static let strangerStreamsMax = 4096
+    /// Bytes that have arrived of unfinished gRPC messages, from all clients of a secured node.
+    static let unfinishedBytesMax = 256 * 1024 * 1024
     /// While answers wait for a client, it must read ``readerBytesMin`` in each such period.
     static let readerPeriod = TimeAmount.seconds(30)
     static let readerBytesMin = 32 * 1024
@@ -48,7 +52,7 @@ extension ConnectionLimits {
 enum ConnectionDrop: String, CaseIterable, Sendable {
     /// There are too many connections, in all or from its address.
     case limit
-    /// It was a stranger, and a newer connection needed its place.
+    /// It was a stranger, and a newer connection needed its place; or it held most of a ``SharedBudget``.
     case evicted
     /// It was a stranger for too long.
     case deadline
