@@ -13,8 +13,8 @@ struct AuditFile: Sendable {
 
     /// The size of the newest file; 0 if there is none, and for a pipe or a terminal.
     var byteCount: Int {
-        var status = stat()
-        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? Int(status.st_size) : 0
+        let status = (try? FileManager.default.attributesOfItem(atPath: path)) ?? [:]
+        return status[.type] as? FileAttributeType == .typeRegular ? (status[.size] as? NSNumber)?.intValue ?? 0 : 0
     }
 
     /// Appends whole lines.
