@@ -191,7 +191,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
         var hashes: [StoreHash] = []
         for engine in [StorageEngineKind.lsm, .hashlog] {
             let fed = try Fed(engine)
-            let before = try fed.store.storeSnapshot()
+            let before = fed.store.storeSnapshot()
             let client = try fed.open()
             _ = try fed.apply([plain("a", "b"), add("n", 1, WriteSequence(client: client, sequence: 1))])
             let hash = try fed.store.storeSnapshot().hash(apart: KeyValueLimits.reservedPrefix)

@@ -50,9 +50,8 @@ import Testing
     @Test func theTokenIsPrivateOutlastsARestartAndCannotBeGuessedFast() throws {
         #expect(token.refusal(of: [], from: "a") == .usersUnknown)
         let secret = Array(try secret().utf8)
-        var status = stat()
-        stat(path, &status)
-        #expect(status.st_mode & 0o077 == 0)
+        let mode = try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? NSNumber
+        #expect(mode?.intValue == 0o600)
         let restarted = BootstrapToken(data: folder.path, authenticator: routes.authenticator, logger: logger)
         #expect(restarted.reconcile())
         for _ in 0..<PasswordChecks.failuresPerSecond * PasswordChecks.burstSeconds {
