@@ -249,8 +249,8 @@ import Testing
         #expect(node.reports.texts(of: .damagedReplica).contains { $0.contains("made anew from the log") })
         run.expectSettled()
         node.stop()
-        // Format 2 with a checksum that holds.
-        let newer = Array("STRATACO".utf8) + [2, 0, 0, 0] + Array("new!".utf8) + [0x22, 0x3c, 0x8f, 0xbd]
+        // Format 3 with a valid checksum.
+        let newer = Array("STRATACO".utf8) + [3, 0, 0, 0] + Array("new!".utf8) + [0x05, 0x41, 0xb3, 0xf4]
         try node.fileSystem.replaceFile(Self.state, with: newer)
         let error = #expect(throws: NodeError.self) { try node.start() }
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")

@@ -109,13 +109,21 @@ def check_servers(part, cluster):
     node.certificate = own
 
 
+def founder_id(name):
+    """A founder's Raft id: the 64-bit FNV-1a hash of its name."""
+    value = 0xcbf29ce484222325
+    for byte in name.encode():
+        value = (value ^ byte) * 0x100000001b3 % 2**64
+    return value
+
+
 def check_peers(part, cluster):
     """The check poses as node3 with all that its data folder says, so only the certificate can give it away."""
     node, absent, subject = cluster.nodes[0], cluster.nodes[2], "/OU=strata-node/CN=node3"
     absent.kill()
     record = json.loads((absent.data / "node/node.json").read_text())
     identity = {"node_id": "node3", "incarnation": record["incarnation"], "cluster_id": record["clusterID"],
-                "raft_id": [each["name"] for each in record["founders"]].index("node3") + 1, "protocol_version": 2,
+                "raft_id": founder_id("node3"), "protocol_version": 2,
                 "address": absent.address("grpc"), "feature_level": node.must("GET", "/status").json()["featureLevel"]}
     hello = b"\0" + message_class("strata.v1.PeerIdentity")(**identity).SerializeToString()
     frame = struct.pack("<I", len(hello)) + hello

@@ -15,11 +15,14 @@ import Testing
         for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: ProtocolDescriptors.fileSet).file {
             for service in file.service where service.name != "Peer" {
                 for method in service.method {
-                    let name = MethodDescriptor(
-                        fullyQualifiedService: "\(file.package).\(service.name)", method: method.name)
+                    let name = "\(file.package).\(service.name)"
+                    // A descriptor may carry the type of its call, which is then a part of its identity.
+                    let found = ([nil] + MethodDescriptor.RPCType.allCases.map(Optional.some)).compactMap {
+                        rules[MethodDescriptor(fullyQualifiedService: name, method: method.name, type: $0)]?.shape
+                    }
                     let shape: GRPCRule.Shape =
                         method.clientStreaming ? .upload : method.serverStreaming ? .download : .unary
-                    #expect(rules[name]?.shape == shape, "\(name)")
+                    #expect(found == [shape], "\(name)/\(method.name)")
                 }
             }
         }

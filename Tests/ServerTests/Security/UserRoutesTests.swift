@@ -66,7 +66,8 @@ import Testing
         let server = HTTPServer(
             address: ListenAddress(host: "127.0.0.1", port: 0), store: FakeStore(), node: FakeNode(),
             hashes: FakeHashes(), pending: .shared, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
-            authenticator: routes.authenticator, routes: [routes.add], metrics: { "" }, onListening: { port.yield($0) })
+            authenticator: routes.authenticator, routes: [routes.add], connections: routes.authenticator.connections,
+            metrics: { "" }, onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))
         async let running: Void = services.run()
         for await number in ports.prefix(1) { try await manageUsers(at: number) }
