@@ -27,7 +27,7 @@ final class GroupLedger: Sendable {
 final class SimulatedConsumer: Sendable {
     fileprivate struct State {
         var epoch: Int32 = 0
-        /// With the offset of the next record to read; nil until the committed one is known.
+        /// The next offset to read in each owned partition; nil until the committed offset is known.
         var owned: [TopicPartition: UInt64?] = [:]
         /// Until this time (nanoseconds on the world's clock), no other member owns this one's partitions.
         var sessionEnd: UInt64 = 0

@@ -8,7 +8,7 @@ public struct CommittedOffset: Hashable, Sendable {
     public let value: OffsetToCommit
     /// The leader's time at the commit, in milliseconds.
     public let commitTime: UInt64
-    /// Until when the offset is kept at least, in milliseconds.
+    /// The earliest time at which the offset may expire, in milliseconds.
     public let expiresAt: UInt64
 }
 

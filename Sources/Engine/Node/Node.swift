@@ -22,7 +22,7 @@ public final class Node {
         public var directory: String
         /// The settings of the host that runs the Raft groups.
         public var settings = ClusterHost.Settings()
-        /// How durable a log write must be before this node acknowledges it; fsync by default (see DESIGN).
+        /// How durable a log write must be before this node acknowledges it; fsync by default.
         public var durability = WriteDurability.power
         /// The default options of all logs.
         public var log = SegmentedLog.Options()

@@ -215,9 +215,9 @@ package struct Progress: Hashable, Sendable {
         Swift.min(commit, next - 1) > sentCommit
     }
 
-    /// Handles a rejection of the append after `rejected`; `hint` is the last index where the logs may agree, and
-    /// `isExact` says that they do: then the entries behind it follow at once. False when the rejection is stale
-    /// (etcd-io/raft `MaybeDecrTo`).
+    /// Handles a rejection of the append after `rejected`. `hint` is the last index where the logs may agree. If
+    /// `isExact`, they do agree there, and later entries are sent without a probe. Returns false if the rejection is
+    /// stale (etcd-io/raft `MaybeDecrTo`).
     mutating func decrease(rejected: LogIndex, hint: LogIndex, isExact: Bool = false) -> Bool {
         switch state {
         case .snapshot: return false

@@ -1,5 +1,5 @@
-// Replicated state expires by this clock. Its time is stored in the log, so that all replicas reach the same result
-// (DESIGN, decision 14). A state machine never reads a local clock while it applies.
+// Replicated state expires by this clock. Its time is stored in the log, so that all replicas reach the same result. A
+// state machine never reads a local clock while it applies.
 
 /// A millisecond clock that advances only while there is a leader.
 ///

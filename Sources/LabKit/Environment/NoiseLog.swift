@@ -1,5 +1,6 @@
 // Records noise during a run: other programs, other guests of the host, memory pressure and changes of CPU speed.
-// Counters are read between measurements, never during one. Only the CPU time of other programs is seen, not their I/O.
+// Counters are read between measurements, never during one. Only the user time of other programs is seen, not their
+// system time or I/O.
 import Base
 internal import Foundation
 internal import Glibc
@@ -45,7 +46,7 @@ public struct NoiseLog: Sendable {
     /// The noise since the previous measurement.
     struct Interval: Hashable, Sendable {
         var name: String
-        /// The share of all CPU time that programs outside this run used.
+        /// The share of all CPU time that programs outside this run spent in user mode.
         var otherLoad = 0.0
         /// The share of all CPU time that went to other guests of the host.
         var steal = 0.0

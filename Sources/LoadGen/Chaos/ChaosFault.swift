@@ -32,7 +32,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     case diskStall = "disk-stall"
     /// Writes fail; the node has to stop rather than guess.
     case diskFull = "disk-full"
-    /// Only the node's disk reserve is left. The node refuses records until space is freed; everything else continues.
+    /// The disk reports no free space. The node refuses records and keys; reads and deletions continue.
     case diskLow = "disk-low"
     /// A bit of a file flips while the node is down.
     case bitFlip = "bit-flip"

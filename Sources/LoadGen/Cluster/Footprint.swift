@@ -197,7 +197,7 @@ final class Footprint: Sendable {
 /// Deletes the keys of a run, a thousand at a time.
 struct KeyRemoval: ClosedLoopWorkload {
     static let clients = 8
-    /// The server's limit for one DEL.
+    /// Below the server's limit of 1024 keys for one DEL.
     private static let keysPerRequest: UInt32 = 1000
 
     private let tag: UInt32

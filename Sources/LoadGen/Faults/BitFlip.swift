@@ -1,5 +1,6 @@
 // One bit of one file of a node that is down, flipped and flipped back. Only files whose every byte is covered by a
-// checksum are chosen, and of logs not the last bytes: a damaged last frame can't be told from a torn one.
+// checksum are chosen. Each file's last 16 KiB are spared, because a log's damaged last frame can't be told from a torn
+// one.
 import Base
 import Foundation
 import Glibc

@@ -19,7 +19,7 @@ struct RateSearch: Hashable, Sendable {
 
     static let rateMin = 10.0
     static let rateMax = 50e6
-    /// The gap between the answer and the lowest rate that failed, unless longer trials refute it.
+    /// Bisection ends when the lowest failed rate exceeds the highest sustained rate by at most this fraction.
     static let precision = 0.05
 
     /// - Parameter first: the first rate to try, per second.

@@ -4,7 +4,7 @@ import LabKit
 import Synchronization
 
 extension SelfTest {
-    /// Everything that is due in the first fifth of each second is answered together at its end.
+    /// Everything that is due in the first fifth of each second is answered together at the end of that fifth.
     private static let stalling = ServerScript(serviceSeconds: 0.06, pauseSeconds: 0.2, cycleSeconds: 1)
     private static let toleranceShare = 0.05
     private static let attemptsMax = 5

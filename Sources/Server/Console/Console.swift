@@ -17,7 +17,7 @@ final class Console: Service {
     static let memberReportsAgeMax = Duration.seconds(5)
     /// How long the console waits for one answer of the engine.
     static let waitMillisecondsMax: Int64 = 2000
-    /// Listings and reports that are being read from the disk or wait for it.
+    /// The maximum number of running and queued disk reads for listings and reports.
     static let diskReadsMax = 8
 
     let gate: ServiceGate

@@ -1,5 +1,5 @@
-// The tuning of the gRPC listener (DESIGN §3.10). The transport's defaults suit neither small round trips (they delay a
-// flush by 100 µs) nor bulk transfers (a 64 KiB window).
+// The tuning of the gRPC listener. The transport's defaults suit neither small round trips (they delay a flush by
+// 100 µs) nor bulk transfers (a 64 KiB window).
 import Cluster
 import GRPCCore
 import GRPCNIOTransportHTTP2

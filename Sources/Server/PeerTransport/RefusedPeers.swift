@@ -1,4 +1,4 @@
-// Rate-limits log lines about refused peers. A node that waits with `--join` retries every second and would flood the
+// Rate-limits log lines about refused peers. A node that waits with `--join` retries constantly and would flood the
 // log. Each refusal is logged once, and then with exponential back-off while it continues.
 import Synchronization
 

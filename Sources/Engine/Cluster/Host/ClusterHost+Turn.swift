@@ -246,8 +246,8 @@ extension ClusterHost {
         if isHeartbeatDue { refreshCounters() }
     }
 
-    /// Runs `body` on the host's thread as soon as the group has applied `index`, with the index that is applied then:
-    /// `index` itself, or the newest one when the group is past it already (or `index` is nil).
+    /// Runs `body` on the host's thread as soon as the group has applied `index`. `body` receives `index`, or the
+    /// newest applied index if the group is already past `index` or `index` is nil.
     public func atApplied(
         _ index: LogIndex?, of id: GroupID, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
     ) {

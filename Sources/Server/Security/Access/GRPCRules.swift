@@ -108,8 +108,8 @@ struct GRPCRules: Sendable {
             .topic($0.name)
         }
         rules[Log.ListTopics.descriptor] = .authenticated(Log.ListTopics.Input.self)
-        // Every client needs the nodes' addresses. A topic that is asked for by name is refused and not left out,
-        // or a producer would take it for missing and try to create it.
+        // Every client needs the nodes' addresses. A request that names a forbidden topic is refused. If the topic were
+        // only left out of the answer, a producer would try to create it.
         rules[Log.FetchMetadata.descriptor] = GRPCRule(Log.FetchMetadata.Input.self) { message, caller in
             try caller.requireAuthenticated()
             for topic in message.topics { try caller.requireAnyAction(on: .topic(topic)) }

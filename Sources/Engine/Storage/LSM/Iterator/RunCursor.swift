@@ -1,6 +1,6 @@
 // A position in one sorted run: a memtable, a table, or all tables of a deeper level one after another. Moves both
-// ways. For one thread; what it shows is valid until it moves. It must never keep more than one block of its run in
-// memory.
+// ways. For one thread; what it shows is valid until it moves. It must never keep more than one data block of its run
+// in memory.
 internal import FileIO
 
 struct RunCursor: ~Copyable {
@@ -69,7 +69,7 @@ struct RunCursor: ~Copyable {
     /// Moves to the last version in front of `key`'s versions.
     mutating func seekBefore(_ key: UnsafeRawBufferPointer) throws(StorageError) {
         if let memtable { return show(memtable.list.lastNode(before: key), of: memtable) }
-        // The last table that starts before the key has it, if any table has.
+        // That version, if it exists, is in the last table that starts before the key.
         let number = tables.partitioningIndex { $0.metadata.smallest.withUnsafeBytes { compare($0, key) } >= 0 } - 1
         guard number >= 0 else { return end() }
         let first = try firstBlock(of: number, for: key)
@@ -184,7 +184,7 @@ struct RunCursor: ~Copyable {
 }
 
 extension Array {
-    /// The first index whose element satisfies `belongs`, in an array where all that do come last.
+    /// The first index whose element satisfies `belongs`, or `count`. All matching elements must come last.
     func partitioningIndex(_ belongs: (Element) -> Bool) -> Int {
         var low = 0
         var high = count

@@ -60,7 +60,7 @@ extension SkipList {
         findSplice(query, splice, from: level)
     }
 
-    /// Far keys in a row after which keys count as scattered.
+    /// Keys count as scattered after this many consecutive inserts that were far from the previous one.
     private static var nearCredit: UInt32 { 4 }
 
     /// The lowest level above 0 whose neighbours enclose the query. One of the two bounds already holds on every level

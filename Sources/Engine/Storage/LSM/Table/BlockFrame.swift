@@ -42,7 +42,7 @@ enum BlockKind: UInt8 {
 
 enum BlockFrame {
     static let trailerBytes = 8
-    /// A block holds all versions of its keys, at least one value of the greatest size with its key.
+    /// The maximum size of a block in bytes. It is large because all versions of a key must fit in one block.
     static let sizeMax = 1 << 30
 
     /// The trailer of a block that will lie at `offset` of the table `identity`.

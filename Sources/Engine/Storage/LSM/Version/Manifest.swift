@@ -21,7 +21,7 @@ struct Manifest {
 
     /// A record of this size would describe a million tables.
     static let payloadBytesMax = 1 << 28
-    /// A manifest below this size is never rewritten.
+    /// A manifest of at most this size is not rewritten because of its size.
     private static let rewriteBytes: UInt64 = 1 << 20
 
     static func name(_ number: UInt64) -> String { StoreFile.manifest(number).name }
