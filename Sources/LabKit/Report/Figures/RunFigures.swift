@@ -2,7 +2,7 @@
 
 /// A drawing of a run.
 public struct RunFigure: Sendable {
-    /// A name that is safe to use as a file name.
+    /// The figure's name. It may come unchecked from a stored run, so filter it before using it in a path.
     public var name: String
     /// The rendered figure.
     public var drawing: Drawing
