@@ -1,10 +1,10 @@
-// A few threads for tasks that block on the disk: reading the store or old log entries, and opening partitions.
+// A few threads for tasks that block or run long, such as reading the store, opening partitions or hashing passwords.
 import Glibc
 import Synchronization
 
 /// Starts closures in FIFO order on a fixed number of threads.
 ///
-/// Client requests use `offer(_:)`, which is bounded. Groups use the unbounded `run(_:)`; each queues only a few tasks.
+/// `offer(_:)` is bounded. `run(_:)` is not, so its callers must limit their tasks themselves.
 package final class BlockingPool: Sendable {
     private struct Queue {
         /// Dequeued entries become nil, so that their captures are released even if the queue never empties.

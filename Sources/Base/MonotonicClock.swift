@@ -1,12 +1,12 @@
-// The only time source for intervals and deadlines: CLOCK_MONOTONIC, in nanoseconds, as plain integers. The wall clock
-// may be set back by an hour at any moment, so nothing is ever subtracted from it.
+// A time source for intervals and deadlines: CLOCK_MONOTONIC, in nanoseconds, as plain integers. The wall clock
+// is no use for them, because it may be set back at any moment.
 import Glibc
 
 /// Time for intervals, deadlines and schedules.
 package enum MonotonicClock {
     package static let nanosecondsPerSecond: UInt64 = 1_000_000_000
 
-    /// Nanoseconds since an arbitrary start; never goes back. About 20 ns a call.
+    /// Nanoseconds since an arbitrary start; never goes back.
     package static func now() -> UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)

@@ -8,8 +8,8 @@ import Synchronization
 package final class WorkerThread: Sendable {
     private let end = Occurrence()
 
-    /// The niceness of snapshot transfer threads, so that client threads run first. On Linux new threads inherit it, so
-    /// a transfer thread must not start any.
+    /// The niceness of threads for snapshots, state hashes and traces, so that client threads run first. On Linux, the
+    /// threads that they start inherit it.
     package static let bulkNiceness: Int32 = 10
 
     private static let stackBytes = 1 << 20
@@ -17,7 +17,7 @@ package final class WorkerThread: Sendable {
     /// Starts the thread.
     /// - Parameters:
     ///   - name: as `top -H`, `perf` and `/proc/<pid>/task/*/comm` show it; the kernel keeps the first 15 bytes.
-    ///   - niceness: of this thread alone, as in nice(2): Linux counts it per thread.
+    ///   - niceness: of this thread alone, as in nice(2): Linux counts it per thread. Applied only if above 0.
     @discardableResult
     package init(name: String, niceness: Int32 = 0, _ body: @escaping @Sendable () -> Void) {
         let end = end

@@ -6,9 +6,9 @@ internal import StrataProtocol
 public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kinds of failure.
     public enum Code: Hashable, Sendable {
-        /// Nothing was written; retries up to the deadline did not help.
+        /// No server served the request in time. Nothing was written, unless the request is an idempotent one.
         case unavailable
-        /// The request may have been carried out. Not retried, unless the caller said that this does no harm.
+        /// The request may have been carried out. The client retries such a request only if that is safe.
         case unknown
         /// The request is wrong and would fail again.
         case invalid
@@ -32,7 +32,7 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         case unauthenticated
         /// No role of the user allows the request. Not retried.
         case permissionDenied
-        /// One side refused the other's certificate, or the server does not speak TLS. Each endpoint was tried once.
+        /// One side refused the other's certificate, or the server does not speak TLS 1.3.
         case tlsRefused
         /// The client was closed.
         case closed

@@ -1,4 +1,4 @@
-// The client's limits. Every wait has a deadline, every buffer a bound.
+// The client's time-outs and limits.
 
 /// The time-outs, limits and security settings of a client.
 public struct ClientOptions: Hashable, Sendable {

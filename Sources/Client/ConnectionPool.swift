@@ -1,6 +1,6 @@
-// One gRPC client per server address, opened when first needed and kept until the client closes. A server that is
-// down or cut off is tried again within a second, however long the outage has lasted. Meanwhile, calls to it fail at
-// once and go to another server.
+// One gRPC client per server address, opened when first needed and kept until the client closes. A server that is down
+// or cut off is tried again within about a second, however long the outage has lasted. Meanwhile, calls to it fail and
+// can go to another server.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import NIOCore

@@ -15,7 +15,8 @@ package struct SocketLiveness: Sendable {
         self.unacknowledgedMax = unacknowledgedMax
     }
 
-    /// An idle connection is probed after this time, then every second. It closes after `probesMax` unanswered probes.
+    /// An idle connection is probed after this time, then every second. On Linux, `unacknowledgedMax` overrides
+    /// `probesMax` in deciding when it closes (tcp(7)).
     static let probeAfterSeconds: CInt = 5
     static let probesMax: CInt = 5
     /// The longest pause before a retransmission (`TCP_RTO_MAX_MS`, since Linux 6.15).

@@ -10,11 +10,11 @@ public struct PartitionInfo: Hashable, Sendable {
     public var leader: String?
     /// Names of the members that should hold it, the preferred leader first.
     public var replicas: [String]
-    /// First offset that is still kept.
+    /// First offset that the answering server still keeps; 0 if it has no replica.
     public var logStartOffset: UInt64
-    /// First offset that is not committed yet.
+    /// First offset that the answering server does not know to be committed; 0 if it has no replica.
     public var highWatermark: UInt64
-    /// Why the node that was asked can't serve its replica, as one sentence; nil when it can.
+    /// Why the answering server's replica is out of service; nil if it is not.
     public var problem: String?
     /// The description comes from the leader, so the offsets are current.
     var isFromLeader: Bool
@@ -157,8 +157,8 @@ extension StrataClient {
             })
     }
 
-    /// The address of a leader that the server at `asked` named. A wildcard host or port 0 can't be connected to. Only
-    /// a single node reports such an address, for itself, so `asked` is used instead.
+    /// The address of a leader that the server at `asked` named. A wildcard host or port 0 can't be connected to; it is
+    /// taken to mean that server, so `asked` is used instead.
     static func address(of leader: Strata_V1_NodeEndpoint, from asked: String) -> String {
         let address = leader.address
         let isNowhere = address.hasPrefix("0.0.0.0:") || address.hasPrefix("[::]:") || address.hasSuffix(":0")

@@ -44,7 +44,8 @@ public final class StrataClient: Sendable {
         pool = ConnectionPool(options)
     }
 
-    /// Closes the client's sessions, waiting at most one second, and then all connections. Unfinished requests fail.
+    /// Closes the client's sessions and then all connections, waiting at most one second for each step. Requests that
+    /// are still unfinished then fail.
     public func close() async {
         await closeSessions()
         await pool.close()

@@ -30,7 +30,7 @@ enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
 /// What LoadGen tells its caller.
 enum ExitStatus: Int32 {
     case success = 0
-    /// Any failure other than lost or wrong data.
+    /// Any failure without a status of its own.
     case failed = 1
     case usage = 2
     /// An acknowledged write is missing or wrong.

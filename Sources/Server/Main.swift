@@ -1,5 +1,5 @@
 // The entry point of `Server`: runs a node when no subcommand is named, and is the broker's command line otherwise.
-// It reports every failure in one sentence on standard error; usage errors exit with status 64, failures with 1.
+// Failures go to standard error. The exit status is 64 for usage errors, 3 for a torn log, and otherwise 1.
 import ArgumentParser
 import Base
 import Foundation

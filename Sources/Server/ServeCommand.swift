@@ -1,5 +1,5 @@
 // `Server` without a subcommand: reads the settings, opens the data folder, and runs a node with its listeners until
-// SIGTERM or SIGINT. Files and listeners are checked before anything else starts, so that a wrong flag costs nothing.
+// SIGTERM or SIGINT. Settings, listen addresses and certificates are checked before the data folder is created.
 import ArgumentParser
 import Cluster
 import Configuration

@@ -1,5 +1,5 @@
-// Files of real nodes are removed, truncated or altered between two starts, as seen in the field (issue 15, 1.1 to 1.3
-// and 6.3). A node refuses the damaged group by name, or rebuilds it. It never loses acknowledged data silently.
+// Files of real nodes are removed, truncated or altered between two starts. A node refuses the damaged group by name,
+// or rebuilds it. It must never lose acknowledged data silently.
 import Foundation
 import TestSupport
 import Testing

@@ -1,5 +1,4 @@
-// The wall clock of real processes jumps. No wait in a node uses that clock, so nothing may stall or time out (issue
-// 15, 7.2).
+// The wall clock of real processes jumps. Writes, elections and sessions must not stall or time out.
 import Foundation
 import TestSupport
 import Testing

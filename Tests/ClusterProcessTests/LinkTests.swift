@@ -1,5 +1,5 @@
-// Real processes in network namespaces whose packets are dropped silently. A healed link is used at once, however long
-// it was cut (issue 15, 7.3). Needs root and iproute2.
+// Real processes in network namespaces whose packets are dropped silently. A healed link is soon used again, even after
+// a cut of several seconds. Needs root and iproute2.
 import Base
 import Foundation
 import LabKit

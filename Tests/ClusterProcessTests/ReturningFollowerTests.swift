@@ -1,5 +1,5 @@
-// Leaders send a returning follower little more than it lacks. They once sent a hundred times as much: one copy for
-// each heartbeat that had waited in a socket (issue 15, 7.1).
+// Leaders send a returning follower less than 1.5 times the bytes that it lacks, and not one copy for each heartbeat
+// that waited in a socket.
 import Base
 import Foundation
 import LabKit

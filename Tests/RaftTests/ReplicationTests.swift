@@ -134,7 +134,7 @@ import Testing
 
     // MARK: Returning followers
 
-    /// Issue 15, 7.1: acknowledgements from before a probe don't show which appends are still in flight.
+    /// Acknowledgements from before a probe don't show which appends are still in flight.
     @Test func lateAcknowledgementsDoNotEndAProbe() throws {
         var solo = Solo()
         solo.leadAndCommit()
@@ -162,7 +162,7 @@ import Testing
         #expect(entries.map(\.index) == Array(before.index + 6...solo.core.lastIndex))
     }
 
-    /// Issue 15, 7.1: the leader sent this append before it received the follower's latest acknowledgements.
+    /// The leader sent this append before it received the follower's latest acknowledgements.
     @Test func anAppendFromBeforeTheCommitIndexBringsWhatIsBehindTheLog() {
         var solo = Solo(terms: [1, 1, 2], commit: 2)
         solo.append(term: 2, after: 0, 0, [1, 1, 2, 2, 2], commit: 4)
@@ -343,8 +343,7 @@ import Testing
         #expect(solo.core == before, "nobody has more than the leader")
     }
 
-    /// Issue 15, 7.1: a follower was paused and its link was dropped. Then its answers to 500 heartbeats arrive at
-    /// once.
+    /// A follower was paused, with or without a broken link. Then its answers to 500 heartbeats arrive at once.
     @Test(arguments: [false, true])
     func lateHeartbeatAnswersDoNotSendTheSameEntriesAgain(linkBroke: Bool) throws {
         var solo = Solo()

@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func aCountThatTheRecordsDoNotFillIsRefused() {
-        // Issue 15, section 3: five records claimed, one there.
+        // Five records claimed, one there.
         refused(ForgedBatch(count: 5, body: ForgedBatch.records(1)), .invalidRecord, "claims 5 records")
         refused(ForgedBatch(count: 2, body: ForgedBatch.records(1)), .invalidRecord, "ends before record 1")
         refused(ForgedBatch(count: .max), .invalidRecord, "claims 2147483647 records in 61 bytes")

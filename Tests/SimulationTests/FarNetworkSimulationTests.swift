@@ -1,5 +1,5 @@
 // Round trips exceed the configured election timeouts. The timeouts adapt to the measured delay, so the cluster elects
-// a leader, keeps it and acknowledges writes (issue 15, 7.4).
+// a leader, keeps it and acknowledges writes.
 import Cluster
 import KeyValue
 import Raft

@@ -95,7 +95,7 @@ import Testing
         #expect(cluster.world.run(for: 20 * Self.second, until: { cluster.hasConverged }), "seed \(seed)")
     }
 
-    /// Regression (issue 15, 7.2): a leader whose store had stalled reported good health and kept leading.
+    /// Regression: a leader whose store had stalled reported good health and kept leading.
     @Test(arguments: [UInt64(12), 13])
     func aLeaderWhoseMaintenanceStandsStillSaysSoAndIsReplaced(seed: UInt64) throws {
         let cluster = try SimulatedCluster(seed: seed)

@@ -17,7 +17,7 @@ public struct ConsumedRecord: Hashable, Sendable {
 ///
 /// A record counts as processed when the next one is requested. A rebalance does not pause the partitions that this
 /// member keeps. If this member crashes or is cut off for longer than its session, another member resumes at the last
-/// commit. Some records are then delivered twice, but none is missed.
+/// commit, so some records may be delivered twice. Without a commit, it begins at ``ConsumerOptions/start``.
 public struct Consumer: AsyncSequence, Sendable {
     /// A record with its topic.
     public typealias Element = ConsumedRecord
@@ -61,9 +61,9 @@ public struct Consumer: AsyncSequence, Sendable {
 extension StrataClient {
     /// Joins a consumer group while `body` runs.
     ///
-    /// Afterwards it commits the processed records, unless ``ConsumerOptions/commitInterval`` is nil, and leaves. The
-    /// partitions move to other members at once, except those of a static member. A topic that does not exist yet is
-    /// read as soon as it is created.
+    /// Afterwards it commits the processed records, unless ``ConsumerOptions/commitInterval`` is nil, and leaves. Other
+    /// members get the partitions with their next heartbeats, except those of a static member. A topic that does not
+    /// exist yet is read once it is created.
     ///
     /// ```swift
     /// try await client.withConsumer(group: "billing", topics: ["orders"]) { consumer in

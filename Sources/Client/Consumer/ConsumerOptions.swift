@@ -18,7 +18,7 @@ public struct ConsumerOptions: Hashable, Sendable {
     public var clientID = ""
     /// The partition assignor, `uniform` or `range`; nil lets the group choose.
     public var assignor: String?
-    /// The most records that are buffered for each partition.
+    /// The most records that wait for delivery per partition. Each partition's read buffers about 1 MiB more.
     public var recordsPerPartitionMax = 1_000
     /// Whether followers may serve reads; see ``ReadOptions/allowsFollowers``.
     public var allowsFollowers = false

@@ -13,7 +13,7 @@ final class Membership: Sendable {
     private static let heartbeatIntervalMax = Duration.seconds(1)
     /// The pause before a failed heartbeat, read or commit is retried.
     private static let retryPause = Duration.milliseconds(100)
-    /// The time limit for leaving the group.
+    /// The deadline of the leave request, counted from before the last commit.
     private static let leavingTime = Duration.seconds(3)
 
     private struct State {
@@ -41,7 +41,7 @@ final class Membership: Sendable {
     }
 
     private var epoch: Int32 { state.withLock { $0.epoch } }
-    /// The time limit for one request; short, so that it can't delay heartbeats until the session expires.
+    /// The time limit for one request: at most a third of the session, because heartbeats may wait for it.
     private var patience: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
 
     // MARK: heartbeats

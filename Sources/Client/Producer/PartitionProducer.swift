@@ -88,7 +88,7 @@ public final class PartitionProducer: Sendable {
     private let completion: Completion
     private let state = Mutex(State())
 
-    /// Creates a producer that holds at most `batchesMax` batches, queued or in flight.
+    /// Creates a producer whose senders wait while `batchesMax` batches are queued or in flight.
     public init(
         _ client: StrataClient, topic: String, partition: UInt32, acks: Acknowledgement = .quorum, batchesMax: Int = 16,
         completion: @escaping Completion = { _, _ in }

@@ -1,6 +1,5 @@
-// Chooses a record's partition. Keys land where Kafka's default partitioner puts them, so that Strata and Kafka
-// producers can share a topic. The choice may depend only on the key, the number of partitions and, for records without
-// a key, the records sent before.
+// Chooses a record's partition. By default, keys land where Kafka's default partitioner puts them, so that Strata and
+// Kafka producers can share a topic. That choice may depend only on the key and the number of partitions.
 
 /// Chooses the partition of a record that names none.
 public enum Partitioner: Hashable, Sendable, CaseIterable {

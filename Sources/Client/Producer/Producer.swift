@@ -40,7 +40,7 @@ public final class Producer: Sendable {
 
     /// How long a topic's partition count is cached.
     private static let partitionsAge = Duration.seconds(60)
-    /// The latest timestamp that the broker accepts: the last millisecond of the year 9999.
+    /// The latest timestamp that a record may have: the last millisecond of the year 9999.
     private static let timestampMax: Int64 = 253_402_300_799_999
 
     private let client: StrataClient

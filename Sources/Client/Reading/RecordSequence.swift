@@ -1,12 +1,11 @@
 // The records of a topic as an asynchronous sequence. Partitions are read side by side and decoded in bulk, off the
-// reader's task; the reader takes them one by one. It must never skip a record, whatever breaks, and never hold more
-// than its bound.
+// reader's task; the reader takes them one by one from a bounded queue. It must never skip a record, whatever breaks.
 internal import Records
 internal import Synchronization
 
 /// How a topic is read.
 public struct ReadOptions: Hashable, Sendable {
-    /// Whether the read waits for new records at the end. It then finds new partitions within 30 seconds.
+    /// Whether the read waits for new records at the end. A read of all partitions then looks for new ones every 30 s.
     public var follows = true
     /// Whether followers may serve committed records. This takes load off the leaders, but adds a little latency.
     public var allowsFollowers = false
@@ -16,7 +15,7 @@ public struct ReadOptions: Hashable, Sendable {
     public var minBytes = 0
     /// How long the server waits for `minBytes`; at most one minute.
     public var maxWait = Duration.milliseconds(500)
-    /// The most bytes of records that are buffered for the reader, over all partitions.
+    /// The bytes of decoded records that are queued for the reader, over all partitions. One chunk always fits.
     public var bufferBytesMax = 8 * 1024 * 1024
 
     /// Creates the default options. If `follows` is false, the read ends after the last record.

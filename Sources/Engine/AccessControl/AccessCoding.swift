@@ -1,5 +1,5 @@
 // Changes and tables as bytes, for the controller's log and its snapshots. Docs/Formats/controller.md has them field by
-// field. Decoding trusts nothing: it gives only valid changes, and only tables that changes can lead to.
+// field. Decoding trusts nothing: it validates each change, and rebuilds a table by applying changes.
 import Base
 
 extension AccessChange {

@@ -56,7 +56,7 @@ public enum AccessLimits {
     /// Bytes of the name or prefix in a permission.
     public static let patternBytesMax = 256
 
-    /// Whether a user or a role can have this name. Names are ASCII, so that two names never look the same.
+    /// Whether a user or a role can have this name. Names are ASCII, which rules out Unicode look-alikes.
     public static func isName(_ name: String) -> Bool {
         func isAlphanumeric(_ byte: UInt8) -> Bool {
             (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte | 0x20)

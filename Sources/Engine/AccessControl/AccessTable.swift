@@ -15,7 +15,7 @@ public struct AccessTable: Hashable, Sendable {
     /// The table of a new cluster: no users, and the built-in roles.
     public init() {}
 
-    /// The table that a snapshot holds; nil if no sequence of changes leads to it.
+    /// The table that a snapshot holds; nil if it has no administrator, or a role, user or token is invalid.
     init?(version: UInt64, roles: [Role], users: [User]) {
         guard version > 0, Set(roles.map(\.name)).count == roles.count,
             users.contains(where: { $0.roles.contains(Role.admin.name) }),

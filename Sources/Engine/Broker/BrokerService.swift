@@ -1,14 +1,14 @@
 // The broker as its front ends see it: topics, partitions and record batches, no sockets, no Raft. Completions run on
-// an engine thread: they must not block, and hop elsewhere before doing real work.
+// an engine thread or inside the call: they must not block, and hop elsewhere before doing real work.
 public import Cluster
 
 /// What a producer waits for.
 public enum Acks: Hashable, Sendable {
     /// Nothing: the batch may be lost.
     case none
-    /// In the leader's log; lost if the leader's machine is.
+    /// In the leader's log; may be lost if the leader changes.
     case leader
-    /// Durable on a majority.
+    /// Committed on a majority. The topic's ``FlushPolicy`` and the nodes' durability say whether it is synced.
     case quorum
 }
 
@@ -29,7 +29,7 @@ public enum BrokerLimits {
     /// The upper bound on the `maxBytes` of a fetch.
     public static let fetchBytesMax = 8 * 1024 * 1024
     /// How long a request waits for a leader, a partition that is being opened, or a node that has just started, before
-    /// it is refused as "not ready". An election takes a tenth of it.
+    /// it is refused as "not ready".
     public static let readyWaitMilliseconds: UInt32 = 2000
 }
 
@@ -116,7 +116,7 @@ public struct NewTopic: Hashable, Sendable {
 public struct PartitionDescription: Hashable, Sendable {
     /// The partition's number in its topic, from 0.
     public var partition: UInt32
-    /// The leader; nil if none is known or it can't serve yet.
+    /// The leader; nil if none is known, or if this node leads and can't serve yet.
     public var leader: MemberAddress?
     /// The Raft term; 0 if this node has no replica.
     public var term: UInt64
@@ -126,7 +126,7 @@ public struct PartitionDescription: Hashable, Sendable {
     public var logStartOffset: UInt64
     /// The first uncommitted offset of this node's replica; 0 without one.
     public var highWatermark: UInt64
-    /// Why the node that answers can't serve its replica; nil when it can.
+    /// Why the answering node's replica is out of service; nil if it is not.
     public var problem: String?
     /// Creates a description of a partition.
     public init(
@@ -211,21 +211,21 @@ public protocol BrokerService: AnyObject, Sendable {
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
 
-    /// Returns this node's current metadata without waiting. A node that has just started knows no topics yet.
+    /// Returns this node's current metadata without waiting. A node that has just started may not know all topics.
     func describe() -> ClusterDescription
 
     /// Appends one record batch, waiting for a leader if none is known.
     ///
-    /// Waits up to `waitMilliseconds` for a leader, for the partition to open here, or for this node to learn whether
-    /// the topic exists. After that the answer is `unavailable`, and nothing was written.
+    /// Waits up to `waitMilliseconds` for this node to learn whether the topic exists, and as long again for a leader
+    /// or for the partition to open here. If a wait times out, nothing was written.
     func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 
-    /// Returns metadata that is no older than this node's start.
+    /// Returns metadata, after catching up with the controller if topics may be missing.
     ///
-    /// The answer includes each topic named in `topics` that was created before the call. An empty list asks about all
-    /// topics. Fails with `unavailable` if the node can't catch up within `waitMilliseconds`.
+    /// The answer includes each topic named in `topics` that was created before the call. With an empty list, it is no
+    /// older than this node's start. Fails with `unavailable` if the node can't catch up within `waitMilliseconds`.
     func describe(
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void)

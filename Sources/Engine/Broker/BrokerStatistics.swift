@@ -18,7 +18,7 @@ public struct BrokerStatistics: Sendable {
         public fileprivate(set) var records: UInt64 = 0
     }
 
-    /// The topics, sorted by name.
+    /// The topics, sorted by name. The entry without a name comes last.
     public private(set) var topics: [Topic]
     /// Partitions of the cluster of which this node knows no leader.
     public private(set) var leaderlessPartitions = 0
@@ -30,7 +30,7 @@ public struct BrokerStatistics: Sendable {
     public private(set) var producers = 0
 
     /// Reads the tables of a node.
-    /// - Complexity: O(partitions of the cluster); some milliseconds for ten thousand.
+    /// - Complexity: O(replicas of the cluster + segments on this node).
     public init(topics table: TopicTable, statuses: StatusTable, members: MembershipTable) {
         topics = table.counted.map { Topic(name: $0.name, counters: $0.counters) }
         measurePartitions(table.partitions, statuses)

@@ -10,7 +10,7 @@ import Synchronization
 public struct ControllerObserver {
     /// Called when the desired membership changes.
     public var declared: (ClusterMembership) -> Void
-    /// Called when the cluster's feature level rises.
+    /// Called with the feature level that a command or a snapshot announces. It need not be higher than before.
     public var raised: (UInt32) -> Void
     /// Called when a snapshot replaces the state. The other callbacks then report the differences.
     public var replaced: (ControllerState) -> Void

@@ -170,6 +170,6 @@ extension BrokerLimits {
 }
 
 extension TopicDescription {
-    /// Whether this is the consumer groups' topic. It holds no records and is described only when requested by name.
+    /// Whether this is the consumer groups' topic. It holds no records, and front ends leave it out of topic lists.
     public var isInternal: Bool { name == TopicRecord.consumerGroups }
 }

@@ -112,7 +112,7 @@ public final class ReplicatedBroker: BrokerService {
         inbox.post(.propose(group, proposal))
     }
 
-    /// Refuses batches that have waited for their turn for too long. Called every few milliseconds.
+    /// Refuses batches that have waited for their turn for too long. Call it several times a second.
     public func expireWaiting(now: UInt64) { budget.expire(now: now) }
 
     /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.
@@ -136,7 +136,7 @@ public final class ReplicatedBroker: BrokerService {
         return .notLeader(leader: leader)
     }
 
-    /// The node to redirect to for a partition; nil if the partition is assigned to this node.
+    /// The node to redirect to for a partition; nil if this node holds the partition or knows no other holder.
     private func holder(of partition: UInt32, in topic: TopicRecord?) -> MemberAddress? {
         guard let topic, !topic.isHeld(partition, by: member.id), let group = topic.group(of: partition) else {
             return nil

@@ -1,4 +1,5 @@
-// The topics of this node, readable from every thread, written by the controller's state machine only.
+// The topics and open partitions of this node, readable from every thread. Only the controller's state machine changes
+// the topics; the node adds and removes partitions.
 public import Cluster
 import Synchronization
 

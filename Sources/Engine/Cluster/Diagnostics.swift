@@ -35,7 +35,7 @@ public final class Diagnostics: Sendable {
         case trimFailed = "trim_failed"
         /// The files of a replica that moved away could not be deleted.
         case removalFailed = "removal_failed"
-        /// A batch of a peer could not be decoded and was dropped.
+        /// A peer's batch could not be decoded, or its append had wrong offsets, and was dropped.
         case undecodableBatch = "undecodable_batch"
         /// A message to a peer was dropped because its queue was full or there was no connection.
         case droppedPeerMessage = "dropped_peer_message"
@@ -55,7 +55,7 @@ public final class Diagnostics: Sendable {
         case diskFull = "disk_full"
         /// There is room on the disk again.
         case diskHasRoom = "disk_has_room"
-        /// The process was paused for longer than a few ticks.
+        /// The process was paused: a tick came at least two ticks late.
         case processPaused = "process_paused"
         /// An operation on the log's disk takes so long that this node resigns its leaderships.
         case storageStalled = "storage_stalled"

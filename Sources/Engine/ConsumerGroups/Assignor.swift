@@ -3,9 +3,11 @@
 
 /// How a group's partitions are divided among its members.
 public enum Assignor: String, Hashable, Sendable, CaseIterable {
-    /// Every member gets as many partitions as the others, give or take one; as few as possible move.
+    /// If all members read the same topics, their partition counts differ by at most one. Previous owners are
+    /// preferred.
     case uniform
-    /// Every topic is cut into consecutive ranges, so that partition 7 of two topics has the same owner.
+    /// Every topic is cut into consecutive ranges. Topics with the same partition count and subscribers get the same
+    /// owners.
     case range
 }
 

@@ -89,7 +89,7 @@ public struct OffsetCommit: Hashable, Sendable {
     public var offsets: [OffsetToCommit]
     /// The leader's time in milliseconds.
     public var time: UInt64
-    /// How long to keep the offsets, in milliseconds; nil for ``GroupLimits/retentionMs``.
+    /// The least time before the offsets expire, in milliseconds; nil for ``GroupLimits/retentionMs``.
     public var retentionMs: UInt64?
 
     /// Creates an offset commit.

@@ -172,8 +172,7 @@ extension GroupCoordinator {
     /// - Complexity: linear in groups and members; ask about once in 100 ms.
     public var nextDeadline: UInt64? { groups.values.compactMap { $0.deadline(limits: limits) }.min() }
 
-    /// Names of all topics that groups with server-side assignment read, for a new leader that compares them with its
-    /// metadata.
+    /// Names of all topics that groups with server-side assignment subscribe to, sorted.
     public var subscribedTopics: [String] {
         groups.values.reduce(into: Set<String>()) { names, group in
             for member in group.consumer.members.values { names.formUnion(member.subscribed) }

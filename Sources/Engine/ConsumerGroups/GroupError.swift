@@ -1,5 +1,5 @@
-// Why a command or a question about a consumer group is refused. Every case has Kafka's error number and a sentence
-// that says what to do; a refused command has changed nothing.
+// Why a command or a question about a consumer group is refused. Every case has Kafka's error number and a message; a
+// refused command has changed nothing.
 
 /// A refusal by ``GroupCoordinator``.
 public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -66,7 +66,7 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// One sentence with the names and the remedy.
+    /// A message for the client, in most cases with a remedy.
     public var description: String {
         switch self {
         case .unknownMember(let group, let member):

@@ -21,7 +21,7 @@ public struct GroupSessions: Sendable {
     /// The members to name as silent in the next ``GroupTick``, in order. They are named again until the coordinator
     /// has removed them.
     ///
-    /// - Complexity: linear in members; ask about once in a second.
+    /// - Complexity: linear in members.
     public mutating func silentMembers(in coordinator: GroupCoordinator, time: UInt64) -> [GroupMemberName] {
         let due = ends.filter { $0.value <= time }.map(\.key).sorted()
         var silent: [GroupMemberName] = []

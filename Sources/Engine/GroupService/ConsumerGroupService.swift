@@ -1,5 +1,5 @@
 // Consumer groups as front ends see them: requests and answers, no sockets, no Raft. Completions run on an engine
-// thread: they must not block, and hop elsewhere before doing real work.
+// thread or inside the call: they must not block, and hop elsewhere before doing real work.
 public import Cluster
 public import ConsumerGroups
 
@@ -73,7 +73,7 @@ public struct GroupListing: Hashable, Sendable {
 public struct GroupLag: Hashable, Sendable {
     /// The group's name.
     public var group: String
-    /// Committed records that the group has not read, of all partitions that this node holds.
+    /// Records after the group's committed offsets, in the partitions that this node holds.
     public var records: UInt64
     /// Partitions with a committed offset that this node does not hold.
     public var unknownPartitions: Int

@@ -1,6 +1,6 @@
 // One coordinator on this node: the applied state of its consumer groups and, on the leader, the last contact with each
-// member. The state machine writes the applied state; the service reads both. Any access may read the store, so it must
-// never run on the host's thread.
+// member. The state machine writes the applied state; the service records the contacts. An access to the groups may
+// read the store, so it must never run on the host's thread.
 public import Cluster
 public import ConsumerGroups
 import ReplicatedStore

@@ -11,8 +11,8 @@ extension ReplicatedGroups {
 
     /// Joins or rejoins a classic group. The service fills in the request's time.
     ///
-    /// Completes when the next generation begins: after all members have joined, or after their longest rebalance
-    /// time-out.
+    /// A join during a rebalance, or one that starts it, completes when the next generation begins. Any other join
+    /// completes with the current generation.
     public func join(_ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void)
     {
         self.join(join, attempts: Self.joinsMax, completion)

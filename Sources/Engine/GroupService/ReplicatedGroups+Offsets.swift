@@ -1,5 +1,5 @@
-// Proposes offset commits. Commits that arrive together are posted together, so hundreds of them cost one thread
-// wake-up and one log entry. Each commit succeeds or fails on its own.
+// Proposes offset commits. A request's commits for one group are posted together, so they can share one thread wake-up
+// and one log entry. Each commit succeeds or fails on its own.
 public import Cluster
 public import ConsumerGroups
 import Synchronization

@@ -7,7 +7,7 @@ import Storage
 import Synchronization
 
 extension ReplicatedGroups {
-    /// Starts the periodic tasks of this node's coordinators. Call it every 50 to 100 ms; returns at once.
+    /// Starts the periodic tasks of this node's coordinators. Call it at least every 100 ms; returns at once.
     public func poll() {
         for request in early.withLock({ $0.take() }) { request(false) }
         guard !isPolling.exchange(true, ordering: .acquiring) else { return }

@@ -1,6 +1,6 @@
-// The consumer group service of one node. It finds a group's coordinator and turns requests into proposals. A request
-// that needs no log entry is answered after a majority confirms this leader. A deposed leader must never tell a member
-// that it is alive, because the new leader times sessions from its own election.
+// The consumer group service of one node. It finds a group's coordinator and turns requests into proposals. A heartbeat
+// that needs no log entry succeeds only after a majority confirms this leader. A deposed leader must never tell a
+// member that it is alive, because the new leader times sessions from its own election.
 public import Cluster
 public import ConsumerGroups
 import Raft

@@ -107,7 +107,7 @@ public final class KeyValueMachine: StateMachine {
         mustReadSessions = true
     }
 
-    /// Bytes that the host applies in one turn, which takes about a millisecond.
+    /// The most bytes that the host's thread applies in one turn.
     static let bytesPerTurn = 64 * 1024
 
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.

@@ -1,5 +1,5 @@
 // The key-value store as its front ends (HTTP, RESP, gRPC) see it: keys and values, no sockets, no Raft. Completions
-// run on an engine thread: they must not block, and hop elsewhere before doing real work.
+// run on an engine thread or inside the call: they must not block, and hop elsewhere before doing real work.
 public import Cluster
 
 /// How fresh a read has to be.
@@ -52,8 +52,8 @@ public enum KeyValueWrite: Hashable, Sendable {
 public protocol KeyValueService: AnyObject, Sendable {
     /// Changes a key.
     ///
-    /// With a `session`, retries are safe: the write is applied once, and every attempt gets the first answer. Without
-    /// one, an attempt whose answer was lost may have been applied.
+    /// With a `session`, retries are safe: the write is applied at most once, and a retry gets the first answer while
+    /// the session keeps it. Without one, an attempt whose answer was lost may have been applied.
     func write(
         _ write: KeyValueWrite, session: WriteSequence?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)

@@ -12,6 +12,6 @@ extension RequestError.Invalid {
     public static let notAnInteger = Self(rawValue: 27)
     /// The client's session is unknown or over.
     public static let sessionExpired = Self(rawValue: 28)
-    /// A write of a session that was answered before, or is too old to tell.
+    /// The client has acknowledged this write's sequence, or the session no longer keeps its answer.
     public static let sequenceForgotten = Self(rawValue: 29)
 }

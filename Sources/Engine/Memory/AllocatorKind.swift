@@ -3,7 +3,7 @@
 
 /// The allocator that serves the engine's large allocations.
 public enum AllocatorKind: String, CaseIterable, Sendable, Hashable {
-    /// Own anonymous mappings, aligned to and advised for 2 MiB pages.
+    /// Own anonymous mappings. Those of 2 MiB and more are aligned to and advised for huge pages.
     case arena
     /// An explicit jemalloc arena (`mallocx`), apart from the process's `malloc`.
     case jemalloc

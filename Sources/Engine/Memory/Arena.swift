@@ -15,7 +15,7 @@ public struct Arena: ~Copyable, @unchecked Sendable {
     public static var unitBytes: Int { 8 }
     /// Units taken by the cursor; so 0 never names an allocation and can mean "none" or "full".
     @usableFromInline static var headerUnits: UInt32 { 8 }
-    /// Largest reservation in bytes.
+    /// The exclusive limit of a reservation, in bytes.
     public static var capacityBytesMax: Int { 8 << 32 }
 
     /// Start of the reservation.
@@ -47,7 +47,7 @@ public struct Arena: ~Copyable, @unchecked Sendable {
 
     /// Hands out `bytes` bytes, aligned to 8, of undefined content.
     /// - Returns: the place in units from ``base``, or 0 when it does not fit.
-    /// - Complexity: O(1), about a nanosecond.
+    /// - Complexity: O(1).
     @inlinable
     public func allocate(bytes: Int) -> UInt32 {
         let start = cursor.pointee.load(ordering: .relaxed)

@@ -1,5 +1,5 @@
-// Counts allocated memory by allocator and purpose, for `/metrics` and for checking the budget. Only allocations of
-// kilobytes and more update the counters. No decision depends on them.
+// Counts allocated memory by allocator and purpose, for `/metrics`. Only `PageSource` and `MemoryAllocation` update the
+// counters. No decision depends on them.
 internal import CJemalloc
 internal import Synchronization
 
@@ -39,7 +39,7 @@ public struct MemoryStatistics: Sendable, Hashable {
     public var use: MemoryUse
     /// Bytes handed out and not taken back.
     public var liveBytes: Int
-    /// Bytes of reserved address space, including rounding, free lists and untouched pages, which use no memory.
+    /// Bytes of reserved address space, including rounding, the arena's free lists and untouched pages.
     public var mappedBytes: Int
 
     /// The statistics of every combination of allocator and purpose that this process has used.

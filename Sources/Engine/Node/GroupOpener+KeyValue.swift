@@ -15,7 +15,7 @@ extension GroupOpener {
     /// group is out of service and the node serves its topics.
     /// - Returns: the store; nil when the group is out of service.
     /// - Throws: if the term and vote are lost, as for any part of the node's identity, or if the failure may be
-    ///   transient.
+    ///   transient or affects the whole node.
     /// - Parameters:
     ///   - initial: the members that the group began with.
     ///   - clock: see ``KeyValueMachine/init(store:snapshots:limits:diagnostics:clock:)``.

@@ -66,7 +66,7 @@ struct GroupOpener: Sendable {
     /// What opening found.
     enum Outcome {
         case whole(OpenedGroup)
-        /// The files contradict each other, or some are gone; nothing was changed.
+        /// The files contradict each other, or some are gone.
         case damaged(SegmentedLogError)
     }
 
@@ -210,7 +210,7 @@ struct GroupOpener: Sendable {
 
     // MARK: rebuilding
 
-    /// Whether another node has a replica of the group.
+    /// Whether the cluster has several voters and the group is not placed on this node alone.
     func hasPeers(_ files: GroupFiles) -> Bool { !files.isOnlyReplica && members.current.voters.count > 1 }
 
     func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }

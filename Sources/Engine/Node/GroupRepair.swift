@@ -23,8 +23,8 @@ public enum GroupRepair {
     ///
     /// A missing hard state is derived from the log, which is safe only for a group's sole voter.
     ///
-    /// `name` is the replica's name from the node's error message. `engine` selects the key-value store's engine if the
-    /// folder does not show it.
+    /// `name` is the replica's name from the node's error message. `engine` selects the key-value store's engine; nil
+    /// takes the one whose folder exists.
     public static func acceptLoss(
         of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {

@@ -1,7 +1,6 @@
 // A whole node without its sockets and threads: one host, the controller, the key-value group, a group for every
-// partition, and the services on top. The Server gives it real disks, clocks and peers; the simulator virtual ones. It
-// opens files when it is opened and when a topic is created, always off the host's thread, and does no other I/O
-// itself.
+// partition that it holds, and the services on top. The Server gives it real disks, clocks and peers; the simulator
+// virtual ones. It opens and deletes the groups' files outside the host's turns.
 public import Broker
 public import Cluster
 public import FileIO
@@ -22,11 +21,13 @@ public final class Node {
         public var directory: String
         /// The settings of the host that runs the Raft groups.
         public var settings = ClusterHost.Settings()
-        /// How durable a log write must be before this node acknowledges it; fsync by default.
+        /// How durable a log write must be before this node acknowledges it; fsync by default. A topic's `flush`
+        /// setting may lower it.
         public var durability = WriteDurability.power
         /// The default options of all logs.
         public var log = SegmentedLog.Options()
-        /// Which engine keeps the keys; another engine starts from an empty folder and replays the log.
+        /// Which engine keeps the keys. Another engine starts empty and replays the log; if the log was trimmed, it
+        /// needs peers to rebuild from.
         public var engine = StorageEngineKind.lsm
         /// The options of the storage engines.
         public var storage = StoreOptions()

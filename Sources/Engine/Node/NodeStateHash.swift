@@ -69,7 +69,7 @@ extension StateHashService {
 public final class NodeStateHash: StateHashService {
     /// The maximum number of running and waiting hashes. Each may pin a store snapshot.
     public static let pendingMax = 8
-    /// The time limit of a hash in nanoseconds, counted from its snapshot. The front ends time out earlier.
+    /// The time limit of a hash in nanoseconds, counted from its snapshot.
     public static let timeMax: UInt64 = 30_000_000_000
 
     private let inbox: HostInbox
@@ -94,7 +94,7 @@ public final class NodeStateHash: StateHashService {
         controller = node.controller
     }
 
-    /// Cancels all running and waiting hashes.
+    /// Cancels all running, waiting and future hashes.
     public func stop() {
         isStopped.store(true, ordering: .relaxed)
     }

@@ -13,7 +13,7 @@ public enum Input: Hashable, Sendable {
     /// Ask for a read index. `context` is unique per node and never reused.
     case readIndex(context: UInt64)
     /// As ``readIndex(context:)``, answered at once while the lease of this leader holds. Needs `Settings.leaseReads`.
-    /// Before the value leaves, the host looks at ``RaftCore/holdsLease`` once more, or repeats the read.
+    /// The host must first report the ticks and pauses up to the read's arrival.
     case leaseRead(context: UInt64)
     /// The process was paused for more than a tick or two. The lease, which is measured in ticks, becomes invalid.
     case paused

@@ -1,6 +1,5 @@
-// Bugs that other implementations had, to be switched on one at a time: they measure the tests, not the core. Without
-// the compile flag RAFT_MUTANTS every `isOn` is the constant false and nothing of this is in the program. A mutant must
-// never be reachable in a build that serves data.
+// Known kinds of Raft bugs, to be switched on one at a time: they measure the tests, not the core. Without the compile
+// flag RAFT_MUTANTS every `isOn` is the constant false. A mutant must never be reachable in a build that serves data.
 
 /// A bug to plant. Numbers in the comments are the edge cases of Docs/Raft.md.
 package enum Mutant: String, CaseIterable, Sendable {
@@ -82,7 +81,7 @@ package enum Mutant: String, CaseIterable, Sendable {
     case probeNeverResumes
     /// 18: late answers send entries again that are on their way.
     case lateAnswersResend
-    /// 20: learners are counted as voters.
+    /// Learners are counted as voters.
     case learnersCount
     /// 21: uncommitted proposals are not bounded.
     case unboundedProposals

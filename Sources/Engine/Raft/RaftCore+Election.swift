@@ -84,8 +84,8 @@ extension RaftCore {
     }
 
     /// Draws a new timeout: the loss time while a leader is known or none was sought yet, else the shorter retry time.
-    /// The retry time doubles with each try, so that slow disks and links (votes slower than the retry) can't starve
-    /// it.
+    /// The retry time doubles with each try, three times at most and up to the loss time, to allow for slow disks and
+    /// links.
     mutating func resetElectionTimer() {
         electionElapsed = 0
         let loss = pace.lossTicks..<pace.lossTicks * 2

@@ -1,8 +1,9 @@
-// Hashes a core to 128 bits, with renamed nodes, for exhaustive state search. Two cores must hash alike exactly when no
-// input can tell them apart. Fields that are overwritten before their next use are left out: a follower's progress
-// table, the votes of a finished candidacy, and timers after `forgetTime`.
+// Hashes a core to 128 bits, with renamed nodes, for exhaustive state search. Two cores should hash alike only if no
+// input of the search can tell them apart. Left out are the in-flight windows, the uncommitted bytes, and fields that
+// are overwritten before their next use: a follower's progress table, the votes of a finished candidacy, and timers
+// after `forgetTime`.
 
-/// Two independent 64-bit hashes. One in 10^26 pairs of states collides.
+/// Two 64-bit hashes with different constants.
 package struct Fingerprint: Hashable, Sendable {
     package private(set) var low: UInt64 = 0x243F_6A88_85A3_08D3
     package private(set) var high: UInt64 = 0x1319_8A2E_0370_7344

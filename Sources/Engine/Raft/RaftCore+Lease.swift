@@ -49,7 +49,7 @@ struct Lease: Hashable, Sendable {
 }
 
 extension RaftCore {
-    /// True while this leader may answer reads without asking. A host asks again after it read the value.
+    /// True while this leader may answer reads without asking, as of the last tick.
     public var holdsLease: Bool {
         guard settings.leaseReads, settings.checkQuorum, hasCommittedInTerm, !isAsleep else { return false }
         if quorum.isSole(id) { return true }

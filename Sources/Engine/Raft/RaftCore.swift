@@ -13,7 +13,7 @@
 //    messages of a drain leave, in order, only when all storage work of that drain *and of every earlier one* is
 //    durable, even if that drain itself had none.
 // 3. The content of a change of the members reaches the core when it is applied (`configurationApplied`), before
-//    `applied` names it or anything after it. The host stores `Ready.configuration` with what it applies.
+//    `applied` names it or anything after it. The host must restore the applied configuration at startup.
 // 4. A finished round of storage is reported as `hardStateDurable` (newest), then `appendDurable` (newest position
 //    handed over, the snapshot's if no entry followed it). Rounds may be merged, never reported out of order.
 
@@ -27,8 +27,8 @@ public struct RaftCore: Hashable, Sendable {
         /// leader that hears no quorum for this long steps down; votes are refused for this long after hearing a
         /// leader.
         public var lossTicks = 15
-        /// Delay before the next try after a lost or split election; doubles with each further try, up to the loss
-        /// time.
+        /// Delay before the next try after a lost or split election; doubles with each further try, three times at most
+        /// and up to the loss time.
         public var retryTicks = 3..<8
         /// Delay before the election that ``Input/forgetLeader`` starts, in addition to the next tick.
         public var forgetTicks = 0..<4
@@ -62,7 +62,7 @@ public struct RaftCore: Hashable, Sendable {
         /// Members then refuse to vote for one loss time after leader contact or startup, even if the link to the
         /// leader breaks. This slows failover.
         public var leaseReads = false
-        /// Ticks that this member waits in addition before its first try of an election: 0 for the preferred leader.
+        /// Extra ticks that this member waits before its first try of an election. `ClusterHost` leaves it at 0.
         public var priorityDelayTicks = 0
         /// A group whose members are all equal sleeps after this many idle ticks, without heartbeats or timers; 0 for
         /// never. The host wakes it with ``Input/forgetLeader`` when the leader's node is gone. Equal on all members.
@@ -305,7 +305,7 @@ public struct RaftCore: Hashable, Sendable {
     /// Bytes of entries that this leader sent and that nobody acknowledged yet, summed over the members.
     public var bytesInFlight: Int { progress.reduce(0) { $0 + $1.window.bytes } }
 
-    /// Handles one event and adds what follows from it to `ready`. O(members), plus the entries that are sent.
+    /// Handles one event and adds what follows from it to `ready`.
     public mutating func step<Log: LogReader>(_ input: Input, log reader: borrowing Log, into ready: inout Ready) {
         let before = softState
         if isAsleep { wake(for: input, &ready) }

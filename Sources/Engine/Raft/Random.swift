@@ -1,5 +1,5 @@
 // The core's own source of randomness: SplitMix64 (Steele, Lea, Flood 2014). It lives inside the core as a value, so
-// that equal seeds and equal inputs give equal runs on every machine. It must never be seeded from the system.
+// that equal seeds and equal inputs give equal runs on every machine. The host supplies the seed.
 
 /// A 64-bit generator with 8 bytes of state.
 package struct SplitMix64: Hashable, Sendable {

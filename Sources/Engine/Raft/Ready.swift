@@ -14,17 +14,18 @@ public struct Ready: Sendable {
     public var entries: [EntryHeader] = []
     /// Entries with this index and above are void and must be overwritten or cut first.
     public var truncateFrom: LogIndex?
-    /// New term or vote to persist, or the commit of a change of the members; nil when none of them changed.
+    /// The hard state to persist after a new term, vote or recovery flag, or the commit of a membership change; else
+    /// nil.
     public var hardState: HardState?
-    /// Messages to send only after this and all earlier storage writes are durable: vote requests, vote responses and
-    /// append responses.
+    /// Messages to send only after this and all earlier storage writes are durable, such as vote requests, vote
+    /// responses and append responses.
     public var afterDurable: [Message] = []
 
     /// The new ``RaftCore/applicableIndex``, if it advanced. The host may apply entries up to it.
     public var commit: LogIndex?
     /// Confirmed reads: serve them once the state machine has applied `index`.
     public var reads: [ReadState] = []
-    /// Reads that will never be confirmed (leader lost, no leader): tell the client to retry.
+    /// Contexts of reads that will never be confirmed. The host may retry them under a new context.
     public var droppedReads: [UInt64] = []
     /// The members, when they changed; to be stored with the state machine.
     public var configuration: Configuration?

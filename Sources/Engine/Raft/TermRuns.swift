@@ -112,7 +112,7 @@ struct TermRuns: Hashable, Sendable {
     }
 
     /// The largest index that is at most `index` and whose term is at most `term`, with its term: where two logs may
-    /// agree. The term is 0 when the answer lies below the log. O(runs from the end), at most one step per term.
+    /// agree. The term is 0 when the answer lies below the log. Takes at most one binary search per run.
     func lastPosition(atMost index: LogIndex, term: Term) -> TermStart {
         var candidate = Swift.min(index, lastIndex)
         while candidate > base.index {

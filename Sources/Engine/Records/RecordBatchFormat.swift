@@ -1,5 +1,5 @@
 // The bytes of a Kafka record batch, version 2: where each field of the 61-byte big-endian header stands, and the
-// zig-zag varints of the records. Everything else in this module goes through here. See Docs/Formats/record-batch.md.
+// zig-zag varints of the records. See Docs/Formats/record-batch.md.
 import CEngine
 
 /// Where the header's fields begin.

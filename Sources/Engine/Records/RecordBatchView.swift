@@ -2,7 +2,7 @@
 // RecordCheck.swift, reading them in RecordReader.swift. It must never look beyond the bytes that the batch has.
 import CEngine
 
-/// One record, its fields still in the batch's memory.
+/// One record. Its key and value share the memory of the batch, or of its decompressed records.
 public struct Record: Sendable {
     /// The record's offset in its partition.
     public var offset: UInt64
@@ -184,7 +184,7 @@ public struct RecordBatchView: Sendable {
             baseSequence: head.bigEndian(BatchField.baseSequence))
     }
 
-    /// The newest time in a batch that was checked, in milliseconds since 1970; -1 when it has none.
+    /// The newest time in a batch that was checked, in milliseconds since 1970; -1 if `head` is too short.
     /// - Parameter head: at least the batch's first ``headerBytes``.
     public static func maxTimestamp(ofHead head: UnsafeRawBufferPointer) -> Int64 {
         head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.maxTimestamp) : -1

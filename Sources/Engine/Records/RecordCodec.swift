@@ -13,7 +13,7 @@ public enum RecordCodec: Int, Sendable, CaseIterable {
     case gzip = 1
     /// Snappy, as one raw block or in the framing of Kafka's Java client.
     case snappy = 2
-    /// LZ4 frames.
+    /// One LZ4 frame.
     case lz4 = 3
     /// Zstandard frames.
     case zstd = 4

@@ -1,5 +1,5 @@
-// Compresses the records of a batch in one call, into formats that every Kafka client reads: gzip, raw snappy, one LZ4
-// frame of independent blocks, one zstd frame. Decompression is in RecordCodec.swift.
+// Compresses the records of a batch in one call, into Kafka's formats: gzip, raw snappy, one LZ4 frame of independent
+// blocks, one zstd frame. Decompression is in RecordCodec.swift.
 import CLz4
 import CZlib
 import CZstd

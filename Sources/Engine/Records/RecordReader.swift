@@ -2,7 +2,7 @@
 // million values. Compressed records are decompressed first, within `RecordLimits.decompressedBytesMax`, and all
 // records are checked before the first one is handed out: a batch is read whole or not at all.
 
-/// An iterator over the records of one batch; their fields share its memory.
+/// An iterator over the records of one batch. It copies their headers, but not their keys and values.
 public struct RecordReader: Sendable {
     /// The records' bytes, decompressed.
     private let content: ArraySlice<UInt8>
@@ -106,7 +106,7 @@ extension RecordBatchView {
         try RecordReader(self)
     }
 
-    /// All records in order; their fields share the batch's memory, or that of its decompressed records.
+    /// All records in order. Keys and values share the batch's memory, or that of its decompressed records.
     public func records() throws(RecordsError) -> [Record] {
         var reader = try reader()
         var result: [Record] = []

@@ -14,7 +14,7 @@ public enum FrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case prefixTrim = 4
     /// A command of a key-value state machine.
     case command = 5
-    /// Stands for records that compaction removed.
+    /// Takes offsets without holding records. The log accepts it, but the server writes none.
     case gap = 6
     /// Proves that all entries up to `index` were durable before it was written. It is local and not an entry.
     case syncMarker = 7
@@ -151,7 +151,7 @@ struct LogEnd: Hashable, Sendable {
     }
 
     /// Advances past an entry's frame.
-    /// - Returns: nil on success. Otherwise the broken invariant (I1 index, I2 term, I3 offset), and nothing changes.
+    /// - Returns: nil on success. Otherwise the broken invariant (index, term or offset), and nothing changes.
     mutating func advance(over header: FrameHeader) -> String? {
         guard header.kind != .syncMarker else { return "a marker is not an entry" }
         guard header.index == lastIndex &+ 1 else { return "index \(header.index) follows index \(lastIndex)" }

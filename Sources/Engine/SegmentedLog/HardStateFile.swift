@@ -265,7 +265,7 @@ public final class HardStateFile: Sendable {
     }
 
     /// Stores a record in both slots, so that damage to one slot of an idle file loses nothing.
-    /// - Complexity: two durable writes; none when both hold it already.
+    /// - Complexity: at most two durable writes; none when both hold it already.
     public func settle(_ record: HardStateRecord) throws(SegmentedLogError) {
         let isStored = state.withLock { $0.newest.record == record }
         if !isStored { try store(record) }

@@ -1,4 +1,4 @@
-// A mapped part of the active segment, for appends that need not be durable. A store to memory costs a tenth of a write
+// A mapped part of the active segment, for appends that need not be durable. A store to memory needs no system call
 // and also survives a process crash. The window must lie in reserved space, because a store can't report a full disk.
 import FileIO
 

@@ -1,5 +1,5 @@
-// Appends each batch with one vectored write, made durable by the write itself or by one sync. Readers see a batch only
-// after it is written, and it counts as durable only after the disk has confirmed it.
+// Appends each batch with one vectored write, or by a store to the mapped file. Readers see a batch only after it is
+// written, and it counts as durable only after the disk has confirmed it.
 public import FileIO
 import Synchronization
 
@@ -7,9 +7,9 @@ extension SegmentedLog {
     /// Appends a batch that continues the log.
     ///
     /// With `.power` the batch and everything before it is durable when this returns; with `.process` it survives a
-    /// crash of the process, and ``sync()`` makes it durable. Checks invariants I1 to I3 (index, term, offset) before
-    /// anything is written. A failed write or sync is final for this log.
-    /// - Complexity: O(bytes); one system call, two when older entries are not durable yet.
+    /// crash of the process, and ``sync()`` makes it durable. Checks that index, term and offset continue the log
+    /// before anything is written. A failed write or sync of frames is final for this log.
+    /// - Complexity: O(bytes); usually one write. `.power` adds a sync if older entries are not durable yet.
     public func append(_ batch: FrameBatch, durability: WriteDurability) throws(SegmentedLogError) {
         if batch.isEmpty { return }
         try mutate { writer throws(SegmentedLogError) in
@@ -116,7 +116,7 @@ extension SegmentedLog {
 
     /// Syncs the log and appends a sync marker, so that damage at the end can't be mistaken for a torn write.
     ///
-    /// Call it when the log has been idle for a while and before the process ends, not between writes.
+    /// With `.power` it costs a durable write, so call it when the log is idle and before the process ends.
     /// - Parameter durability: applies to the marker. With `.process`, damage may go unnoticed after a power cut.
     /// - Returns: false if no marker was written: one covers the end already, or the segment has no room.
     /// - Complexity: one write of 48 bytes, a sync before it when entries are not durable yet.

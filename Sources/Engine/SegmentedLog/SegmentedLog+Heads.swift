@@ -30,7 +30,7 @@ extension SegmentedLog {
     ///   - belowOffset: the visit stops before a frame that reaches this offset.
     ///   - payloadBytes: the most bytes to show of each payload.
     ///   - body: receives a frame's header and those bytes, which are valid only during the call.
-    /// - Throws: also if the log is cut during the visit. The frames visited until then were correct.
+    /// - Throws: corruption if a frame can't be read. A truncation or trim during the visit may cause an error too.
     public func visitRecords(
         from offset: UInt64, belowOffset: UInt64, payloadBytes: Int,
         _ body: (FrameHeader, UnsafeRawBufferPointer) -> Void
@@ -50,7 +50,7 @@ extension SegmentedLog {
                 if header.kind == .records { scanner.withHead(of: header, showing: payloadBytes) { body(header, $0) } }
                 next = header.endOffset
             }
-            // Every segment but the last holds records, so a complete scan always makes progress.
+            // With naming by offset, every closed segment holds records, so a complete scan makes progress.
             guard scanner.position == plan.end, next > from else {
                 throw SegmentedLogError(
                     .corruption, "a frame can't be read; the node must fetch this log from its peers again",

@@ -16,7 +16,7 @@ extension SegmentedLog {
     /// Without a `floor`, a missing log is created, and a sync marker is written at the end. With a `floor`, the log
     /// must exist and hold at least that entry.
     /// - Throws: ``SegmentedLogError/Code/incomplete`` if the log is missing, empty, shorter than the floor, or has
-    ///   another entry there. The log is then left as it is.
+    ///   another entry there. The segment files are then left as they are.
     /// - Complexity: O(bytes of the last segment + segments).
     public static func open(
         directory: String, fileSystem: any FileSystem, options: Options = Options(), floor: LogFloor? = nil

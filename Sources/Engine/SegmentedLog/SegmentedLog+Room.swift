@@ -4,7 +4,7 @@
 import FileIO
 import Synchronization
 
-/// Segments stay below this, so that positions fit 32 bits with room for one oversized batch.
+/// The upper limit of `segmentBytes` and of one batch, so that file positions fit 32 bits.
 let segmentBytesMax: UInt64 = 2 * 1024 * 1024 * 1024
 
 extension SegmentedLog {

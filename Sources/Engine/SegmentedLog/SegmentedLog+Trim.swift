@@ -107,7 +107,7 @@ extension SegmentedLog {
 
     /// Deletes the closed segments that hold only entries below `index`.
     ///
-    /// It does not block appends, because deleting a large file takes tens of milliseconds.
+    /// It does not block appends, because deleting a large file can be slow.
     public func trim(before index: UInt64) throws(SegmentedLogError) {
         try removal.withLock { leftover throws(SegmentedLogError) in
             try state.withLock { state throws(SegmentedLogError) in try state.checkHealth() }

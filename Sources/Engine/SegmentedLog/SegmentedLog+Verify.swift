@@ -54,7 +54,7 @@ extension SegmentedLog {
     /// The greatest folder depth that is searched for logs.
     private static let depthMax = 6
 
-    /// Checks every log in `directory` and below it; none may be open.
+    /// Checks the logs in `directory` and up to six levels below it, except those set aside. None may be open.
     /// - Complexity: O(bytes of the logs).
     public static func verifyAll(
         below directory: String, fileSystem: any FileSystem
@@ -79,7 +79,7 @@ extension SegmentedLog {
         return found
     }
 
-    /// A log does not store its naming, so this tries both and keeps the result with fewer findings.
+    /// A log does not store its naming. If it looks damaged by offset, tries by index and keeps the fewer findings.
     private static func verification(
         of directory: String, _ fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> Verification {

@@ -10,17 +10,21 @@ public final class SegmentedLog: Sendable {
     /// openings.
     public struct Options: Sendable, Hashable {
         /// A segment is closed before it would grow beyond this many bytes (at most 2 GiB).
+        ///
+        /// An empty segment takes a larger batch too. So does a segment without records, if segments are named by
+        /// offset.
         public var segmentBytes: UInt64 = 256 * 1024 * 1024
         /// Log bytes per entry of the sparse index.
         public var indexIntervalBytes: Int = 16 * 1024
         /// Whether durable appends sometimes write zeros ahead, so that the next appends change no file metadata.
         ///
-        /// The zeros take 1/16 of the segment's size, at most 60 KiB, rounded up to a page boundary.
+        /// The zeros take 1/16 of the segment's size so far, at most 60 KiB, rounded up to a page boundary.
         public var fillsAhead = true
         /// Whether a segment's whole space is reserved when the segment is created.
         ///
-        /// A full disk then fails only the reservation, and the append can be retried. Appends that need not be durable
-        /// become stores to mapped memory. Use it only with few logs, because each takes a whole segment of disk space.
+        /// A full disk then fails only the reservation, and the append can be retried. Until the first durable append,
+        /// appends may be stores to mapped memory. Use it only with few logs, because each takes a whole segment of
+        /// disk space.
         public var reservesSegments = false
         /// Largest frame accepted, header included.
         public var frameBytesMax: Int = 64 * 1024 * 1024
@@ -222,7 +226,7 @@ public final class SegmentedLog: Sendable {
         state.withLock { $0.term(at: index) }
     }
 
-    /// Records a failure of the disk; from then on every call throws.
+    /// Records a failure; from then on reads, changes and syncs throw.
     func poison(_ failure: SegmentedLogError) {
         state.withLock { if $0.failure == nil { $0.failure = failure } }
     }

@@ -20,7 +20,7 @@ public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConverti
         case outOfRange
         /// Written by a newer version, or opened with other options than it was made with.
         case unsupported
-        /// An earlier write or sync failed, so the file's content is unknown.
+        /// An earlier change or sync failed or met corruption, so the file's content is unknown.
         case poisoned
         /// An I/O call failed; see `cause`.
         case disk
@@ -39,7 +39,7 @@ public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConverti
     public var offset: UInt64?
     /// The underlying I/O error, if any.
     public var cause: FileIOError?
-    /// Whether the call can be retried: the disk was full, and nothing was changed.
+    /// Whether the disk was too full to reserve space or create a segment. An append can then be retried.
     public internal(set) var isRepeatable = false
 
     /// Creates an error that is not repeatable.

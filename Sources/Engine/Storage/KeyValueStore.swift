@@ -111,6 +111,6 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// copies its index.
     func storeSnapshot() -> any StoreSnapshot
 
-    /// Releases the folder without writing anything. No other call may follow.
+    /// Releases the folder without flushing. Later writes fail.
     func close()
 }

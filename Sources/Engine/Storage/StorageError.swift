@@ -1,5 +1,5 @@
-// The one error of the storage module. Each message says what happened and what a person can do about it; a corrupt
-// byte is always named by file and position, because "corruption" alone helps nobody.
+// The one error of the storage module. Corruption is named by file and position, because "corruption" alone helps
+// nobody.
 public import FileIO
 internal import Memory
 internal import SegmentedLog
@@ -8,9 +8,9 @@ internal import SegmentedLog
 public enum StorageError: Error, Hashable, Sendable {
     /// The disk refused a call. After one of these on a write the store may be read-only; see ``readOnly(_:)``.
     case io(FileIOError)
-    /// Bytes on disk are not what was written. `position` is the byte offset in the file.
+    /// Bytes on disk are not what was written. `position` is the byte offset in the file, or 0 if it is not known.
     case corruption(path: String, position: UInt64, detail: String)
-    /// A file that the manifest names is gone.
+    /// A file or a part of the log that the store needs is missing.
     case missingFile(path: String)
     /// The folder was written by another version of Strata.
     case unsupportedVersion(path: String, found: UInt32, supported: UInt32)
@@ -22,7 +22,7 @@ public enum StorageError: Error, Hashable, Sendable {
     case invalidBatch(String)
     /// A log entry was applied again or out of order.
     case staleEntry(index: UInt64, applied: UInt64)
-    /// An earlier write failed in a way that leaves the disk's content unknown. Reads go on, writes don't.
+    /// The store was closed, or an earlier write left the disk's content unknown. Reads go on, writes don't.
     case readOnly(String)
     /// The allocator has no memory left.
     case outOfMemory(String)
@@ -58,7 +58,7 @@ extension StorageError: CustomStringConvertible {
 }
 
 /// Runs a disk call, turning its error into this module's.
-@inline(__always)  // a plain do/catch by another name; a real closure would cost an allocation per call
+@inline(__always)  // a plain do/catch by another name
 func disk<Result: ~Copyable>(
     _ call: () throws(FileIOError) -> Result
 ) throws(StorageError) -> Result {

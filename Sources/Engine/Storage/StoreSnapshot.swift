@@ -4,7 +4,7 @@
 public protocol StoreSnapshot: Sendable {
     /// Hashes all keys and values in key order. Reads the whole snapshot and blocks on the disk.
     /// - Parameters:
-    ///   - prefix: keys that begin with it go into a hash of their own.
+    ///   - prefix: keys that begin with it go into a hash of their own. An empty prefix matches no key.
     ///   - isCancelled: polled periodically; returning true stops the hashing.
     /// - Returns: nil if cancelled.
     func hash(apart prefix: [UInt8], unless isCancelled: () -> Bool) throws(StorageError) -> StoreHash?

@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// A store that forwards every call to a replaceable inner store.
 ///
-/// Each call costs one uncontended lock and one retain.
+/// Each call briefly takes a lock to get the current store.
 public final class SwitchableStore: KeyValueStore {
     private struct State: Sendable {
         var current: any KeyValueStore

@@ -70,7 +70,7 @@ public struct PrometheusText: Sendable {
         return "{" + labels.map { "\($0.name)=\"\(escaped($0.value, quotes: true))\"" }.joined(separator: ",") + "}"
     }
 
-    /// Shortest text that reads back as the same number; whole numbers without a point.
+    /// Formats a number so that it reads back exactly. Whole numbers of up to 15 digits have no point.
     public static func number(_ value: Double) -> String {
         if value.isNaN { return "NaN" }
         if value.isInfinite { return value > 0 ? "+Inf" : "-Inf" }

@@ -12,7 +12,7 @@ public struct DiskFault: Sendable, Hashable, CustomStringConvertible {
         case stall = "disk-stall"
         /// Every sync and durable write is delayed by a random time of up to `amount` milliseconds.
         case slow = "disk-slow"
-        /// Writes fail (ENOSPC) once this process has written `amount` MiB.
+        /// Writes and reservations fail (ENOSPC) once this process has written or reserved `amount` MiB.
         case full = "disk-full"
         /// Every call from number `amount` on fails (EIO).
         case error = "disk-error"
@@ -49,6 +49,8 @@ public struct DiskFault: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// Parses `kind` or `kind=amount`, with an amount from 1 to ``DiskFault/amountMax``. Returns nil for other text.
+    ///
+    /// `power-loss` and `disk-control` take no amount.
     public init?(parsing text: String) {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard let kind = Kind(rawValue: String(parts[0])) else { return nil }

@@ -1,6 +1,6 @@
 // A real disk behind a cache that dies with the process, for experiments with a server. Unsynced data and unsynced
-// names exist only in this process's memory, so kill -9 acts like the worst power cut: everything unsynced is lost. New
-// folders are the exception; they are created at once.
+// names exist only in this process's memory, so kill -9 acts like the worst power cut: everything unsynced is lost.
+// Creating, renaming and removing folders, and reserving space, are exceptions: they reach the real disk at once.
 //
 // A file without a durable name lives in a scratch folder until the directory sync moves it to its name. Hard links
 // must not be written after both names have left the cache; Strata never changes a linked file.

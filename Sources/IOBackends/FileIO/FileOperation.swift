@@ -1,5 +1,5 @@
-// A batch of file operations, for parallel lookups, a compaction's read-ahead and the syncs of many logs. A backend may
-// run them in any order and concurrently. The caller gets every outcome, even if some operations fail.
+// A batch of file operations, for parallel lookups and for writes to many logs or hard state files. A backend may run
+// them in any order and concurrently. The caller gets every outcome, even if some operations fail.
 
 /// One operation of a batch and, after ``FileSystem/perform(_:)``, its outcome.
 ///

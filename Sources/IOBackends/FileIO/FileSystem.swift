@@ -1,4 +1,4 @@
-// The disk as the engine sees it. Everything that touches a file goes through these two protocols, so that the real
+// The disk as the engine sees it. Logs and stores reach their files through these two protocols, so that the real
 // backends and the simulated disk are interchangeable. Each call states the durability it gives; nothing here may
 // promise more than POSIX does, and no call may hide an error. All calls block: never call them on a cooperative
 // thread.
@@ -56,7 +56,7 @@ public protocol FileSystem: AnyObject, Sendable {
     func lock(_ path: String) throws(FileIOError) -> any DirectoryLock
 }
 
-/// A lock on a data folder, released by ``release()`` or by the end of the process, whichever comes first.
+/// A lock on a data folder, released by ``release()``, with its last reference, or by the end of the process.
 public protocol DirectoryLock: AnyObject, Sendable {
     /// Releases the lock.
     func release()

@@ -1,5 +1,5 @@
 // One open descriptor. Every transfer is positional, so that threads share a file without a common cursor; interrupts
-// and short transfers are retried here and nowhere else.
+// and short transfers are retried here, so callers never see them.
 package import FileIO
 import Glibc
 

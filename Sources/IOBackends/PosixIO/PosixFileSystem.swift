@@ -1,6 +1,5 @@
-// Implements `FileSystem` with POSIX.1-2017 and, where Linux has it, pwritev2(2), using as few system calls as
-// possible. It hides only interrupts and short transfers. It must never report more durability than the kernel gave,
-// and never swallow an error.
+// Implements `FileSystem` with POSIX.1-2017 and, where Linux has it, pwritev2(2). It hides only interrupts and short
+// transfers. It must never report more durability than the kernel gave, and never swallow an error.
 public import FileIO
 import Glibc
 

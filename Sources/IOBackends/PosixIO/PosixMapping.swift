@@ -1,6 +1,5 @@
 // A shared, writable mapping of a part of a file. A store can't report an error, so files are mapped only on file
-// systems where reserved blocks can't run out of space. A read error of the device ends the process (SIGBUS), as a
-// failed read of the log would anyway.
+// systems where reserved blocks can't run out of space. A read error of the device ends the process (SIGBUS).
 import FileIO
 import Glibc
 

@@ -1,6 +1,6 @@
-// Implements `FileSystem` with io_uring. Batches go through the calling thread's ring. Single operations use plain
-// system calls, because a ring slows them down (research: by about 12 microseconds on ext4, where buffered writes and
-// syncs always need a kernel worker thread). A thread that gets no ring uses system calls for everything.
+// Implements `FileSystem` with io_uring. Batches go through the calling thread's ring. By default, single operations
+// use plain system calls (Docs/Decisions/0008-what-goes-through-the-ring.md). A thread that gets no ring uses system
+// calls for everything.
 public import FileIO
 import Glibc
 import PosixIO

@@ -28,7 +28,7 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
         ("CQE_SKIP", IORING_FEAT_CQE_SKIP), ("LINKED_FILE", IORING_FEAT_LINKED_FILE),
     ]
 
-    /// Probes now. Takes microseconds; call it on a thread that may block.
+    /// Probes now. Call it on a thread that may block.
     public static func run() -> UringProbe {
         var refusal: Int32 = 0
         for flags in attempts {

@@ -19,7 +19,7 @@ final class UringRing {
     private let answers: UnsafeMutablePointer<UnsafeMutablePointer<io_uring_cqe>?>
     private static let answersMax = 64
 
-    /// - Throws: the errno with which the kernel refused.
+    /// - Throws: the errno with which the kernel refused, or EMFILE if the process has `ringsMax` rings.
     init() throws(UringRefusal) {
         guard Self.rings.add(1, ordering: .relaxed).newValue <= Self.ringsMax else {
             Self.rings.subtract(1, ordering: .relaxed)

@@ -1,5 +1,5 @@
-// How long the disk itself takes to make 4 KiB durable: the floor under every durable write that a run reports. A
-// result below it means that something did not reach the disk.
+// Measures how long the disk takes to make a 4 KiB append durable. A run whose median key write is faster than the
+// fastest append fails the check `above_disk_floor`.
 import Base
 internal import Foundation
 internal import Glibc

@@ -1,5 +1,5 @@
-// Where a number was measured: the machine, the kernel, the file system, the toolchain and the commit. Captured once at
-// the start of a run; a field that can't be found out says "unknown" and never a guess.
+// Where a number was measured: the machine, the kernel, the file system, the toolchain and the commit. A text field
+// that can't be found out says "unknown".
 internal import Foundation
 internal import Glibc
 
@@ -29,7 +29,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     public var commit: String
     /// The git branch, or "unknown" outside a checkout.
     public var branch: String
-    /// True when the checkout differed from its commit.
+    /// True when tracked files differed from the commit. Untracked files don't count.
     public var dirty: Bool
 
     /// The value of a field that could not be determined.

@@ -85,7 +85,7 @@ public struct Drawing: Hashable, Sendable {
         content += "<path class=\"\(style)\" d=\"\(steps)\"/>"
     }
 
-    /// A tenth of a unit is less than a pixel anywhere.
+    /// Rounds a coordinate to a tenth of a unit.
     private func number(_ value: Double) -> String {
         let text = NumberText.fixed(value.isFinite ? value : 0, 1)
         return text.hasSuffix(".0") ? String(text.dropLast(2)) : text

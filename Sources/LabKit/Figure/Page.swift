@@ -61,7 +61,7 @@ public enum Page {
         """
     }
 
-    /// Escapes text for HTML and XML, including attribute values.
+    /// Escapes text for HTML and XML, including attribute values in double quotes.
     public static func escaped(_ text: String) -> String {
         text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
             .replacing("\"", with: "&quot;")

@@ -113,7 +113,7 @@ public struct Scale: Hashable, Sendable {
         }
     }
 
-    /// At most three significant digits, without trailing zeros.
+    /// Formats a value with up to four decimals, fewer for larger values, and without trailing zeros.
     private static func short(_ value: Double) -> String {
         let size = abs(value)
         let text = NumberText.fixed(value, size >= 100 ? 0 : size >= 10 ? 1 : size >= 1 ? 2 : size >= 0.1 ? 3 : 4)

@@ -33,7 +33,7 @@ public struct GroupEvent: Hashable, Sendable {
         }
     }
 
-    /// Parses a log line. Fails for a malformed one, such as the last line of a member that was killed.
+    /// Parses a log line. Fails for a malformed one, but can't detect a line that was cut within its last field.
     public init?(line: some StringProtocol) {
         let words = line.split(separator: " ", omittingEmptySubsequences: false)
         guard words.count >= 3, let time = UInt64(words[1]) else { return nil }

@@ -18,8 +18,8 @@ public enum Linearizability: Hashable, Sendable {
 
 /// Checks histories for linearizability. The verdict is the same on every machine unless `secondsMax` is reached.
 public struct LinearizabilityChecker: Sendable {
-    /// The maximum number of search steps per key; a step tries one operation. Unlike a time limit, it gives the same
-    /// verdict on every machine.
+    /// The maximum number of search steps per key and round; a step tries one operation or backtracks. Unlike a time
+    /// limit, it gives the same verdict on every machine.
     public var stepsMax = 20_000_000
     /// The time limit for all keys together, meant for live clusters. If nil, only the step limit applies.
     public var secondsMax: Double?
@@ -35,8 +35,7 @@ public struct LinearizabilityChecker: Sendable {
     ///
     /// It first looks for values that nobody wrote, which needs no search. Then it searches all keys in rounds,
     /// shortest history first. A violation takes precedence over undecided keys.
-    /// - Complexity: O(n log n) for sequential histories, exponential in the number of operations that overlap in the
-    ///   worst case.
+    /// - Complexity: O(n²) for n sequential operations on one key; at worst exponential in the number that overlap.
     public func check(_ history: [KeyOperation]) -> Linearizability {
         let keys = KeyHistory.all(of: history)
         let deadline = secondsMax.map { MonotonicClock.now() + UInt64(max(0, $0) * 1e9) } ?? .max
@@ -67,10 +66,10 @@ public struct LinearizabilityChecker: Sendable {
     /// Finds a small set of operations that contradict each other.
     ///
     /// A greedy search weakens the history: it drops reads and removes the answers of other operations, which may then
-    /// take effect at any later time or never. Weakening keeps a correct history correct, so the remainder is a
-    /// violation by itself. Without any one of its operations, it is no longer known to be one.
+    /// take effect at any later time or never. Weakening keeps a correct history correct, so the remaining answers
+    /// prove the violation. The result holds their operations and the writes whose values they saw.
     /// - Returns: positions in the history, ordered by start time; empty if a short search finds no violation.
-    /// - Complexity: a bounded search for each operation of the key.
+    /// - Complexity: one bounded search per trial; an operation may be part of several trials.
     public func witness(of key: String, in history: [KeyOperation]) -> [Int] {
         guard let whole = KeyHistory.all(of: history).first(where: { $0.key == key }) else { return [] }
         if let impossible = whole.impossible { return [whole.positions[impossible]] }

@@ -1,7 +1,7 @@
 // Whether something that is sampled during a long run keeps growing: memory, open files, space on the disk.
 
-/// The trend of a measured quantity: the median of the slopes between all pairs of samples (Theil 1950, Sen 1968). A
-/// saw-tooth, as that of a log with retention, does not bend it, and neither does one spike.
+/// The trend of a measured quantity: the median of the slopes between all pairs of samples (Theil 1950, Sen 1968). One
+/// spike, or a saw-tooth of many periods as in a log with retention, has little effect on it.
 public struct Drift: Hashable, Sendable {
     /// The growth from the first to the last sample, in units of the quantity.
     public let growth: Double

@@ -1,9 +1,9 @@
-// One worker's latencies, in nanoseconds: an HDR histogram of three digits plus the exact minimum, maximum and sum.
-// Percentiles come only from merged histograms, never from averages of percentiles, and never from corrected values.
+// One worker's latencies, in nanoseconds: an HDR histogram plus the exact minimum, maximum and sum. To combine workers,
+// merge their histograms; never average their percentiles.
 internal import Histogram
 
-/// Latencies from 64 ns to two minutes with 0.1 % resolution, or 1 % when it is coarse. A value type: each worker
-/// records into its own, and a reader merges copies. About 180 KB each, or 26 KB when it is coarse.
+/// Latencies up to two minutes with 0.1 % resolution, or 1 % when it is coarse, but no finer than 64 ns. A value type:
+/// each worker records into its own, and a reader merges copies. About 180 KB each, or 26 KB when it is coarse.
 public struct LatencyHistogram: Sendable {
     /// The largest tracked latency. Percentiles clamp longer values to it; `maximum` stays exact.
     public static let trackedNanosecondsMax: UInt64 = 120_000_000_000
@@ -46,7 +46,7 @@ public struct LatencyHistogram: Sendable {
     public var mean: Double { count == 0 ? 0 : Double(sum) / Double(count) }
 
     /// Records one latency.
-    /// - Complexity: O(1), no allocation.
+    /// - Complexity: O(1), without allocation unless a copy shares the storage.
     public mutating func record(_ nanoseconds: UInt64) {
         histogram.record(Swift.min(nanoseconds, LatencyHistogram.trackedNanosecondsMax))
         count += 1
@@ -97,7 +97,7 @@ public struct LatencyHistogram: Sendable {
         return Swift.max(Swift.min(histogram.valueAtPercentile(quantile * 100), maximum), minimum)
     }
 
-    /// True when at least ten values lie beyond the quantile; below that a percentile is an anecdote and not printed.
+    /// Returns whether at least ten values lie beyond the quantile. The quantile 1, the maximum, needs only one value.
     public func supports(_ quantile: Double) -> Bool {
         quantile >= 1 ? count > 0 : Double(count) * (1 - quantile) >= 10 - 1e-6
     }

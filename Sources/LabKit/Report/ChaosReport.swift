@@ -15,7 +15,7 @@ public struct ChaosResult: Codable, Hashable, Sendable {
         public var fromSeconds: Double
         /// When the fault ended.
         public var untilSeconds: Double
-        /// When every node had caught up.
+        /// When every node had caught up, or when the run stopped waiting for that.
         public var recoveredSeconds: Double
         /// Further details of the fault, if any.
         public var note: String?
@@ -69,7 +69,7 @@ public struct ChaosResult: Codable, Hashable, Sendable {
     public struct CatchUp: Codable, Hashable, Sendable {
         /// The bytes sent to the returning node.
         public var sentBytes: UInt64
-        /// The bytes that a node without the fault was sent for the same data.
+        /// An estimate of the bytes that a node without the fault was sent for the same data.
         public var lackedBytes: UInt64
         /// The upper bound for `sentBytes`.
         public var boundBytes: UInt64
@@ -121,7 +121,7 @@ public struct ChaosResult: Codable, Hashable, Sendable {
     }
     /// A summary for each kind of fault and target, derived from `events`.
     public private(set) var unavailability: [Unavailability]?
-    /// By node, then by group: a hash of the replicated state, at the same applied index on all.
+    /// The last reported state, by node and then by group: `<applied index>:<hash>`.
     public var hashes: [String: [String: String]] = [:]
 
     /// Creates a result without events.

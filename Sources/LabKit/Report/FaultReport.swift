@@ -22,7 +22,7 @@ public struct FailoverResult: Codable, Hashable, Sendable {
         public var replacedSeconds: Double?
         /// The time from the fault until another node reported the leader gone, found by polling.
         public var detectedSeconds: Double?
-        /// The time from the fault until another node reported that it leads, found by polling.
+        /// The time from the fault until another node named a new leader, found by polling.
         public var electedSeconds: Double?
         /// The time from the fault until the new leader had committed an entry of its own, found by polling.
         public var committedSeconds: Double?
@@ -67,8 +67,7 @@ public struct FailoverResult: Codable, Hashable, Sendable {
         }
     }
 
-    /// What was done to the leader: `kill` (SIGKILL), `pause` (SIGSTOP), `partition`, `partition-in`, `partition-out`,
-    /// `graceful` (SIGTERM) or `disk-stall`.
+    /// The fault's name as `LoadGen failover --fault` takes it, such as `kill`, `partition` or `rolling-restart`.
     public var fault: String
     /// The write rate offered during the trials.
     public var offeredPerSecond: Double
@@ -100,13 +99,13 @@ public struct VerificationResult: Codable, Hashable, Sendable {
     public var keysChecked: UInt64
     /// The number of acknowledged keys that are absent or hold an older value.
     public var keysLost: UInt64
-    /// The number of keys that hold bytes which nobody wrote.
+    /// The number of keys that hold bytes which nobody wrote, or the value of a refused write.
     public var keysCorrupt: UInt64
     /// The number of records checked.
     public var recordsChecked: UInt64
     /// The number of acknowledged records that are missing.
     public var recordsLost: UInt64
-    /// The number of records with wrong content.
+    /// The number of records in batches that are altered, at a wrong offset, or stored although they were refused.
     public var recordsCorrupt: UInt64
     /// Records of one batch that appear twice.
     public var recordsDuplicated: UInt64

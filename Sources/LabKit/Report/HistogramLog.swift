@@ -1,5 +1,5 @@
-// run.hlog: every latency of a run in HdrHistogram's log format 1.3, one line for each second of each scenario, with
-// the scenario as its tag. HistogramLogAnalyzer, the Java, C, Go and Python libraries read it.
+// run.hlog: the latencies of a run's time series in HdrHistogram's log format 1.3. Each interval that has latencies is
+// one line, with the scenario as its tag.
 
 /// Rendering of run.hlog.
 public enum HistogramLog {

@@ -1,4 +1,4 @@
-// Numbers as people read them: thin groups of three, three significant digits of a time, no false precision.
+// Formats numbers for people: digits in groups of three, and fewer decimals for larger values.
 
 /// Texts of numbers for tables and progress lines.
 public enum NumberText {

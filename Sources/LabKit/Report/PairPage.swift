@@ -1,5 +1,5 @@
-// Two runs side by side: what differs between them, their figures with the same axes, and ratios without a verdict, as
-// one run of each proves nothing. `LoadGen compare` gives verdicts.
+// Two runs side by side: their figures, with shared axes for each scenario's time series, and ratios without a verdict,
+// as one run of each proves nothing. `LoadGen compare` gives verdicts.
 
 /// Rendering of a page with two runs.
 public enum PairPage {

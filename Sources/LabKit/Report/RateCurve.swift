@@ -13,7 +13,7 @@ public struct RatePoint: Codable, Hashable, Sendable {
     public var windowSeconds: Double
     /// The response times of all operations due in the window, failed or not. An abandoned one counts with its wait.
     public var response: LatencySummary
-    /// The outcomes of all operations due in the window.
+    /// The outcomes of all operations due in the window. Unknown outcomes count as errors.
     public var counts: OperationCounts
     /// Operations by which the queue grew in a second.
     public var backlogPerSecond: Double
@@ -44,7 +44,7 @@ public struct RatePoint: Codable, Hashable, Sendable {
 
 /// The measurements of one workload at several offered rates.
 public struct RateCurve: Codable, Hashable, Sendable {
-    /// The workload: `kv_write` or `produce`.
+    /// The workload: `kv_write`, `produce` or `deliver`.
     public var workload: String
     /// The objective as the user wrote it, such as `p99<10ms,errors<0.1%`.
     public var objective: String

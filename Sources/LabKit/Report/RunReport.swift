@@ -26,7 +26,7 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var name: String?
     /// How the run ended.
     public var state: State
-    /// What went wrong, when `state` is `failed`.
+    /// What went wrong, when `state` is `failed`. An aborted run may have an explanation here too.
     public var failure: String?
     /// The command line, starting with the program.
     public var command: [String]
@@ -212,7 +212,7 @@ public struct Check: Codable, Hashable, Sendable {
 public struct OperationCounts: Codable, Hashable, Sendable {
     /// Operations that succeeded.
     public var ok: UInt64
-    /// Operations that certainly had no effect.
+    /// Operations that failed. They had no effect, unless the scenario counts unknown outcomes here too.
     public var error: UInt64
     /// Operations that may or may not have taken effect: no answer came, or the connection broke.
     public var unknown: UInt64
@@ -243,7 +243,7 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
         case closed
         /// Operations start when they are due, answered or not: response times count from the intended start.
         case open
-        /// No network: one thread calls the code.
+        /// No network: LoadGen's own threads call the code.
         case inProcess = "in_process"
     }
 
@@ -259,7 +259,7 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     public var clients: Int
     /// Length of the common window in which completions were counted; warm-up excluded.
     public var windowSeconds: Double
-    /// The outcomes of the window's operations.
+    /// The outcomes of the window's operations. A closed loop may also count failures outside the window.
     public var counts: OperationCounts
     /// Operations completed inside the window, per second. One record is one operation, batched or not.
     public var operationsPerSecond: Double

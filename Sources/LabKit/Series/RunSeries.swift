@@ -85,7 +85,7 @@ public struct ScenarioPoint: Codable, Hashable, Sendable {
     public var seconds: Double
     /// Operations that succeeded in the interval.
     public var ok: UInt64
-    /// Operations that failed without effect in the interval.
+    /// Operations that ended with an error in the interval.
     public var error: UInt64
     /// Operations that ended with an unknown outcome in the interval.
     public var unknown: UInt64

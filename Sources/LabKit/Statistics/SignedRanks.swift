@@ -1,6 +1,6 @@
 // Statistics for paired differences that assume only a symmetric distribution: Wilcoxon's
 // signed-rank test (Biometrics Bulletin 1, 1945) and the estimate that belongs to it (Hodges and Lehmann, Annals of
-// Mathematical Statistics 34, 1963). Both are exact up to 50 pairs, ties included.
+// Mathematical Statistics 34, 1963). Both use the exact distribution up to 50 pairs; only the test allows for ties.
 internal import Glibc
 
 /// Wilcoxon's signed-rank test of differences around zero, two-sided.

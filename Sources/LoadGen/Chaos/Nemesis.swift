@@ -196,8 +196,8 @@ struct Nemesis {
         }
     }
 
-    /// Flips a bit while the node is down. The node must refuse to start, stop when it reads the damage, or never read
-    /// it. The bit is restored afterwards, unless the file has changed.
+    /// Flips a bit while the node is down, starts the node, and notes whether it exits. Both outcomes are accepted. The
+    /// bit is restored afterwards, unless the bytes around it have changed.
     private func flipBit(
         of node: Int, _ step: ChaosStep, _ random: inout SeededRandom
     ) throws(LoadGenError) -> String? {

@@ -1,6 +1,5 @@
-// How long a fault may keep writes from being acknowledged. The bounds suit a small machine that runs three nodes, the
-// clients and the proxy. They are several times what a quiet machine needs (Results/), and far below the outage that a
-// bug causes. This file does no I/O.
+// How long a fault may keep writes from being acknowledged. The bounds include a margin for a small machine that runs
+// three nodes, the clients and the proxy. This file does no I/O.
 import Base
 import LabKit
 
@@ -10,8 +9,8 @@ struct UnavailabilityBound: Hashable, Sendable {
     /// The fault takes the majority away, so the bound counts from its end. The report shows both times.
     var afterFault = false
 
-    /// The leader is lost suddenly. Followers notice within 0.3 s (at most two election timeouts), and a split vote
-    /// adds 0.1 s. The rest is a margin for a loaded machine.
+    /// The leader is lost suddenly. Followers notice within two election timeouts, 0.3 s by default. The rest is a
+    /// margin for split votes and a loaded machine.
     static let electionSeconds = 1.5
     /// The leader is alive but cut off or stuck. It must step down before another node can take over: after a full
     /// round of missing replies, or after its disk has stalled for 0.5 s.
@@ -54,7 +53,7 @@ struct FaultSpan: Hashable, Sendable {
     var nodes: [String]
     var from: UInt64
     var until: UInt64
-    /// When every node had caught up.
+    /// When every node had caught up, or when the nemesis stopped waiting for that.
     var recovered: UInt64
     var note: String?
     var catchUp: ChaosResult.CatchUp?

@@ -1,5 +1,5 @@
-// A process that LoadGen started. It never outlives LoadGen: LoadGen stops it, or the kernel sends the parent-death
-// signal if LoadGen is killed. Other processes are never signalled.
+// A process that LoadGen started. If /usr/bin/setpriv exists, the kernel kills the child when LoadGen dies. This type
+// signals no other processes.
 import Base
 import Glibc
 import LabKit

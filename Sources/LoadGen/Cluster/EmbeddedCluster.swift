@@ -1,5 +1,5 @@
-// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. It is shut down
-// on every exit path, and its data is removed unless it is to be kept.
+// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. Its owner must
+// call `close(keepLogs:)`, which kills the nodes and removes their data unless it is to be kept.
 import Base
 import Foundation
 import Glibc

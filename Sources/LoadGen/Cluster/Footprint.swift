@@ -1,7 +1,7 @@
 // Tracks and removes the data that a run writes to an external cluster. Its topic and group names end with the run's
 // tag, and its keys begin with it. The run also creates a topic `loadgen-<tag>`, by which other runs find it, and
 // rewrites a heartbeat key of the same name every second. The next run removes the data of runs whose heartbeat has
-// stopped. Names without such a tag are never touched.
+// stopped. Apart from the keys of a generators' meeting, names without such a tag are never touched.
 import Base
 import LabKit
 import StrataClient
@@ -12,7 +12,7 @@ final class Footprint: Sendable {
     struct Keys: Hashable, Sendable {
         /// The number of kv_write keys, which start at 0.
         var written: UInt32 = 0
-        /// One past the last key of `search` and `sweep`.
+        /// One past the last key of `search`, `sweep` or `failover`.
         var offeredEnd = KeyValueRateLoad.firstKey
         /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
         var meeting: String?

@@ -1,6 +1,6 @@
 // Splits a failover into phases: when the other nodes detect the leader's loss, when they elect a new leader, and when
 // that leader first commits. Each node is polled over HTTP every few milliseconds during a trial, so the times are late
-// by up to that interval. The nodes' logs are no substitute: they have whole seconds and drop lines in bursts.
+// by up to that interval plus the time of a request.
 import Base
 import Synchronization
 

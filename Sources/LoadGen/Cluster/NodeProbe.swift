@@ -62,7 +62,7 @@ struct NodeProbe: Sendable {
         return try? JSONDecoder().decode(MembersReport.self, from: Data(body))
     }
 
-    /// The body of a 200 answer.
+    /// The body of a 2xx answer; nil for any other answer, or none.
     func get(_ path: String, seconds: Double) -> [UInt8]? { ask("GET", path, seconds: seconds) }
 
     /// As ``get(_:seconds:)``, with any method. Blocks the thread.
@@ -82,7 +82,7 @@ struct NodeProbe: Sendable {
         return problem?.error ?? "\(address) refuses it without a reason"
     }
 
-    /// Nil when the node does not answer in time.
+    /// Nil when the request can't be sent, fails, or is not answered in time.
     func answer(
         _ method: String, _ path: String, json: String, seconds: Double
     ) -> (isOK: Bool, body: [UInt8])? {

@@ -8,7 +8,7 @@ struct StateHashes: Hashable, Sendable {
         var hash: String
     }
 
-    /// Every group of the cluster, as the metrics and `/hash` name them.
+    /// The groups that the first node's metrics list.
     private var groups: [String] = []
     private var nodes = 0
 

@@ -30,7 +30,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     private static let roomBytesMin: UInt64 = 4 << 30
     private static let timerSeconds = (flagged: 0.001, voiding: 0.01)
     private static let syncSecondsMax = 0.01
-    /// No disk makes a write durable sooner.
+    /// A faster sync is taken as a sign that nothing reached a disk.
     private static let syncSecondsMin = 5e-6
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {

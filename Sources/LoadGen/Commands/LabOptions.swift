@@ -1,5 +1,5 @@
-// The options shared by the commands that measure a cluster. Each has a default, and all are validated before anything
-// is started.
+// The options shared by the commands that measure a cluster. All are optional. Those that LoadGen only passes on, such
+// as `--io`, are validated by the servers.
 import ArgumentParser
 import Base
 import Foundation

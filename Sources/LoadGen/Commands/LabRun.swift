@@ -13,7 +13,8 @@ enum LabRun {
         try run([(command, arguments)], arguments: arguments)
     }
 
-    /// One run after the other, each with a report of its own; the exit status is the worst.
+    /// Runs the stages in order, each with its own reports. The exit status is that of an interruption, else of lost
+    /// data, else of the first unsuccessful run.
     /// - Parameters:
     ///   - stages: one or more, with the same options for results and for the target.
     ///   - arguments: of this process.

@@ -52,7 +52,7 @@ struct PeersCommand: ParsableCommand, DirectCommand {
         return size
     }
 
-    /// Shorter than a log measurement, because a key-value measurement has two windows: writes and reads.
+    /// The length of each of a key-value measurement's two windows: writes and reads.
     var keyValueSeconds: Double { seconds ?? (options.quick ? 1 : 2) }
 
     var storageSize: StorageGroup.Size {

@@ -1,4 +1,4 @@
-// `LoadGen verify`: whether a stored run can be believed. It starts nothing and changes nothing.
+// `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
 import ArgumentParser
 import Foundation
 import LabKit

@@ -1,5 +1,5 @@
-// One run of a LoadGen in a process of its own, for its output and result files. The child dies with this process, ends
-// when the user interrupts, and has a deadline.
+// Runs LoadGen or another benchmark program as a `ChildProcess`, for its output and result files. The child is stopped
+// when the user interrupts or its deadline passes.
 import Base
 import Foundation
 import Glibc

@@ -22,7 +22,7 @@ struct ComparisonRow: Codable, Hashable, Sendable {
     var ratio: Double
     var low: Double?
     var high: Double?
-    /// The relative difference between two runs of the baseline, as a fraction.
+    /// The largest relative difference within the confidence interval of the two baseline runs, as a fraction.
     var noise: Double?
     /// The smallest relative difference that these blocks would detect in about three of four cases, as a fraction.
     var detectable: Double?

@@ -44,7 +44,7 @@ extension Measurement {
                     counted: ["fillrandom", "readrandom", "multireadrandom", "compact"], options: small, keys: 400_000))
         ]
         if isOrdered {
-            // Blocks that no cache holds: a hundredth of the data is read in groups of 32 keys, then all is compacted.
+            // Blocks that no cache holds: 6400 keys are read in groups of 32, then all data is compacted.
             found.append(
                 Measurement(
                     name: "cold store",

@@ -1,5 +1,5 @@
-// Measures the catch-up of a member that lacks a gibibyte: the transfer rate relative to the disk's, and the effect on
-// client latency. A transfer takes a second or two, too short for a p99, so the writes of all rounds are pooled.
+// Measures the catch-up of a member that lacks `--mib` of data: the transfer rate relative to the disk's, and the
+// effect on client latency. One transfer may be too short for a p99, so the writes of all rounds are pooled.
 import Base
 import Glibc
 import LabKit

@@ -16,7 +16,7 @@ struct DiskBench {
     static func run(_ command: DiskCommand) throws(LoadGenError) -> String {
         try command.check()
         var options = UringOptions()
-        // Submit the writes to all logs in one call. Submit reads one by one, so that the device starts at once.
+        // Submit the writes to all logs in one call. By default, submit reads one by one, so the device starts at once.
         options.inFlightMax = max(command.depth, command.logs)
         options.perEnterMax = max(command.perEnter, command.logs)
         if command.ringAlone { options.batchMin = 1 }

@@ -1,6 +1,5 @@
-// One bit of one file of a node that is down, flipped and flipped back. Only files whose every byte is covered by a
-// checksum are chosen. Each file's last 16 KiB are spared, because a log's damaged last frame can't be told from a torn
-// one.
+// One bit of one `.log` or `.sst` file of a node that is down, flipped and flipped back. Each file's last 16 KiB are
+// spared, because a log's damaged last frame may look like a torn one. The bit may lie in a log's unused space.
 import Base
 import Foundation
 import Glibc
@@ -39,7 +38,7 @@ struct BitFlip: Hashable, Sendable {
         try write(neighbours[Int(position - start)] ^ mask)
     }
 
-    /// - Returns: false when the file is gone or has been written to since.
+    /// - Returns: false when the file is gone or the bytes around the bit have changed since.
     func revert() throws(LoadGenError) -> Bool {
         var damaged = neighbours
         damaged[Int(position - start)] ^= mask

@@ -37,7 +37,7 @@ extension DisturbableCluster {
         return best
     }
 
-    /// Waits until a member has everything that the leader had when asked.
+    /// Waits until the commit index in a member's `/status` reaches the leader's. Topics are not checked.
     /// - Returns: seconds waited; nil when it did not get there in time.
     func waitUntilCaughtUp(_ index: Int, seconds: Double) throws(LoadGenError) -> Double? {
         let start = MonotonicClock.now()

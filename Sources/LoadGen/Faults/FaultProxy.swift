@@ -1,6 +1,6 @@
 // A TCP proxy for all connections between the nodes of the embedded cluster. It can cut or delay one direction and
 // break connections, without root. Each directed pair of nodes has its own loopback address, so the proxy knows sender
-// and receiver without parsing traffic. Unless a cut closes connections (`LinkCut`), it loses no bytes: they arrive
+// and receiver without parsing traffic. A cut that leaves connections open (`LinkCut`) loses no bytes: they arrive
 // after it heals, as with TCP retransmission.
 import Base
 import Glibc
@@ -74,7 +74,7 @@ final class FaultProxy: Sendable {
         change { $0[from][to].cut = cut }
     }
 
-    /// Bytes that nodes have sent so far, by sender, then receiver; also those that have not arrived yet.
+    /// Bytes that the proxy has read so far, by sender, then receiver; also those that it has not delivered yet.
     var bytesSent: [[UInt64]] { bytes.current }
 
     /// Takes every rule back.

@@ -31,7 +31,7 @@ struct IngestCodec: Sendable {
         firstValue = IngestCodec.firstValueOffset(recordBytes: recordBytes)
     }
 
-    /// The encoded batch. About 40 µs for a thousand records of 100 bytes.
+    /// Returns the encoded batch with this number.
     func encode(_ batch: UInt64) -> [UInt8] {
         var values = filler
         values.withUnsafeMutableBytes { values in

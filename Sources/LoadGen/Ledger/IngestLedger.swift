@@ -44,7 +44,7 @@ struct IngestLedger: Sendable {
     }
 
     /// - Parameter found: every batch read back, in the order of the log.
-    /// - Complexity: O(n log n).
+    /// - Complexity: O(n) on average.
     func judge(found: [Entry]) -> Verdict {
         var verdict = Verdict()
         var at: [UInt64: UInt64] = [:]

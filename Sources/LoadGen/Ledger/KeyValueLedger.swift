@@ -16,8 +16,7 @@ struct KeyValueLedger: Sendable {
     /// Keys in the order of their first acknowledgement.
     private(set) var written: [UInt32] = []
 
-    /// Writes without a known outcome that one ledger remembers; beyond that the cluster is not working at all and the
-    /// driver stops the run.
+    /// The number of writes without a known outcome at which a closed loop stops the run. The ledger itself keeps more.
     static let unknownMax = 200_000
 
     var isFull: Bool { unknownCount >= KeyValueLedger.unknownMax }
@@ -55,7 +54,7 @@ struct KeyValueLedger: Sendable {
         unknownCount += 1
     }
 
-    /// 0 when nothing was ever acknowledged.
+    /// The newest acknowledged version, or the oldest that concurrent writes may have left; 0 if there is none.
     func acknowledgedVersion(_ key: UInt32) -> UInt32 {
         acknowledged[Int(key - keys.lowerBound)]
     }

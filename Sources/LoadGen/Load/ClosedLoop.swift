@@ -1,7 +1,6 @@
 // The closed loop over RESP: each client has one connection and starts its next operation when the reply arrives. One
-// thread serves many clients and allocates nothing per operation. Latencies are service times; they exclude queueing
-// under a given load. With a pace, the same clients form an open loop: operations become due on a schedule, and the
-// first free client runs the oldest one.
+// thread serves many clients. Latencies are service times; they exclude queueing under a given load. With a pace, the
+// same clients form an open loop: operations become due on a schedule, and the first free client runs the oldest one.
 import Base
 import LabKit
 
@@ -81,7 +80,7 @@ struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         var begun: UInt64 = 0
         /// Open loop only: the due time of the client's current or next operation; 0 if there is none.
         var due: UInt64 = 0
-        /// The current operation reached the wire on this connection.
+        /// The current request was handed to this connection, so it may have reached the server.
         var isSent = false
         /// When to connect or send again; 0 when not waiting.
         var resumeAt: UInt64 = 0

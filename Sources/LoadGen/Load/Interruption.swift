@@ -1,4 +1,4 @@
-// Whether the user asked to stop. The signal thread sets the flag, and every long-running loop checks it.
+// Whether the user asked to stop. The signal thread sets the flag, and the loops of a run poll it.
 import Synchronization
 
 enum Interruption {

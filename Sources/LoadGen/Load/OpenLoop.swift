@@ -1,7 +1,7 @@
 // The open loop over RESP: writes start when they are due, whether earlier ones were answered or not, and their clock
-// runs from that moment on. A write that fails is tried again on the next node until it is acknowledged or ten seconds
-// old; every attempt belongs to the one operation. Made for faults: each key is written once, so that a second attempt
-// of a write that may have been applied changes nothing.
+// runs from that moment on. After TRYAGAIN, UNKNOWN or no answer, a write is retried on the next node until it is
+// `giveUpSeconds` old; every attempt belongs to the one operation. Made for faults: each key is written once, so that a
+// second attempt of a write that may have been applied changes nothing.
 import Base
 import LabKit
 import Synchronization
@@ -21,7 +21,7 @@ struct OpenLoopPlan: Sendable {
     static let connectionsPerEndpointDefault = 32
 }
 
-/// An acknowledged write: when it was due and when its answer came, in nanoseconds of MonotonicClock.
+/// When an operation was due and when it ended, in nanoseconds of MonotonicClock. Also used for failed operations.
 struct Acknowledgement: Hashable, Sendable {
     var due: UInt64
     var completed: UInt64
@@ -191,7 +191,7 @@ struct OpenLoop: ~Copyable {
         nextEndpoint = (nextEndpoint + 1) % plan.endpoints.count
     }
 
-    /// Sends every waiting write for which a connection is free, oldest first.
+    /// Sends waiting writes while connections are free: first the retries that are due, then new writes, oldest first.
     private mutating func dispatch(_ now: UInt64) {
         if !retries.isEmpty {
             // `send` puts a write back when its connection turns out to be broken.

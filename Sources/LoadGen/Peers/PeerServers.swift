@@ -1,5 +1,5 @@
-// Redis, etcd and NATS as real processes on loopback, in a folder that the caller removes. They die with LoadGen; only
-// what was started here is ever stopped. Each is told to make a write durable before it answers, where it can.
+// Redis, etcd and NATS as child processes on loopback, in a folder that the caller removes. Only processes that were
+// started here are stopped. Each is told to make a write durable before it answers, where it can.
 import Foundation
 import Glibc
 import LabKit

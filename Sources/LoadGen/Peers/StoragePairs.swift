@@ -1,4 +1,4 @@
-// The storage engine against RocksDB's db_bench: the same options, keys and order of verbs, one process for each group.
+// The storage engine against RocksDB's db_bench: the same sizes and order of verbs, one process for each group.
 // Groups that begin with "log" keep a write-ahead log; the others have none on either side, as under a replicated log.
 import Foundation
 import LabKit
@@ -15,7 +15,7 @@ struct StorageGroup: Sendable {
     var times = 1
 
     static let all = [
-        // Large enough that nothing is written out.
+        // Large enough that nothing is written out with the default number of keys.
         StorageGroup(
             name: "memtable", verbs: ["fillseq", "readrandom"], counted: ["fillseq", "readrandom"],
             memtableBytes: 1 << 30),

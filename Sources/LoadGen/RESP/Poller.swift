@@ -1,5 +1,4 @@
-// Waits for many sockets with pselect(2), whose timeout is finer than a millisecond. Swift does not import ppoll or
-// epoll, and scanning a few hundred sockets costs less than a wake-up.
+// Waits for many sockets with pselect(2), whose timeout is finer than a millisecond. Each wait scans all slots.
 import Base
 import Glibc
 import LabKit

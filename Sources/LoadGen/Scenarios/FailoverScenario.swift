@@ -40,7 +40,7 @@ struct FailoverScenario {
 
     /// Keys of failover runs begin here, above those of the write scenario.
     static let firstKey: UInt32 = 1 << 24
-    /// The longest that one trial can take, in seconds; decides how many keys are set aside.
+    /// The seconds per trial for which keys are set aside. Trials are not cut off at this time.
     static let trialSecondsMax = 60.0
     private static let restoredShare = 0.95
     private static let restoredSeconds = 0.25
@@ -87,7 +87,7 @@ struct FailoverScenario {
         let isRestart = plan.fault == .rollingRestart
         let victim = isRestart ? (number - 1) % cluster.names.count : leader.index
         let name = cluster.names[victim]
-        // A random moment within the heartbeat interval, as in §9.3 of Ongaro and Ousterhout (ATC 2014).
+        // Wait 0 to 100 ms, so the fault falls anywhere between two heartbeats (Ongaro and Ousterhout, ATC 2014, §9.3).
         MonotonicClock.sleep(seconds: Double(random.below(1000)) / 10_000)
         let before = live.snapshot.counts
         let others = cluster.probes.indices.filter { $0 != victim }.map { cluster.probes[$0] }

@@ -15,7 +15,7 @@ struct GroupPlan: Sendable {
     var members: UInt32 = 100
     var warmupSeconds: Double
     var windowSeconds: Double
-    /// Records per partition: more than a member can commit during the run.
+    /// Records per partition. A member that has committed them all is idle for the rest of the window.
     var records = 4_000
 }
 

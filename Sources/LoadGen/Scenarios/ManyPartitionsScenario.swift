@@ -19,7 +19,7 @@ struct ManyPartitionsOutcome: Sendable {
     var idleShare = 0.0
     var metricsSeconds = 0.0
     var metricsSeries = 0
-    /// Partitions that the killed node led.
+    /// Groups that the killed node led.
     var orphans = 0
     /// From the kill until the others agree on a new leader of each group.
     var replacedSeconds = 0.0
@@ -158,7 +158,7 @@ struct ManyPartitionsScenario {
 
     /// Measures each idle node's processor use, as a fraction of a core.
     func idleShares() throws(LoadGenError) -> [Double] {
-        // Logs are sealed in the first second of quiet.
+        // A log is sealed after one idle second; don't measure that.
         MonotonicClock.sleep(seconds: min(2, plan.idleSeconds))
         func usage() -> [ProcessUsage?] {
             cluster.nodes.map { node in node.process.flatMap { ProcessUsage.of($0.pid, at: MonotonicClock.now()) } }

@@ -19,13 +19,13 @@ struct SoakPlan: Sendable {
     /// The sampling interval.
     var sampleSeconds: Double { min(10, seconds / 40) }
 
-    /// Retention per partition: the data of a twentieth of the run, so that removal begins early.
+    /// Retention per partition: the data of a twentieth of the run, within 256 KiB to 64 MiB, so removal begins early.
     var retentionBytes: Int { min(max(bytesPerPartition / 20, 256 << 10), 64 << 20) }
     var segmentBytes: Int { max(retentionBytes / 4, 64 << 10) }
 
     private var bytesPerPartition: Int { Int(Double(bytesPerSecond) * seconds) / Int(partitions) }
 
-    /// The most that a partition may hold. Retention runs every few seconds and removes whole segments.
+    /// A partition's expected peak size, as retention lags and removes whole segments. Scales the tolerated growth.
     var roomBytes: Int { retentionBytes + 3 * segmentBytes + 10 * bytesPerSecond / Int(partitions) }
 }
 

@@ -1,5 +1,5 @@
 // `LoadGen search` and `LoadGen sweep`: one offered rate after another on the same cluster. What was acknowledged is
-// read back afterwards, as in every run.
+// read back afterwards.
 import LabKit
 
 extension Suite {

@@ -1,5 +1,5 @@
 // TLS and credentials for the cluster under load. One process loads one cluster at a time, so all its clients and
-// probes share them. They are never sent to Prometheus, and never written into a result.
+// probes share them. A result stores the command line, with the user's name and the paths, but no secret.
 import ArgumentParser
 import NIOSSL
 import StrataClient
@@ -69,7 +69,7 @@ struct ClusterAccess: Sendable {
         }
     }
 
-    /// False when the credentials would cross a network in plain text.
+    /// False when the credentials would cross a network in plain text, or the token is malformed.
     func mayConnect(to address: SocketAddress) -> Bool {
         guard let credentials else { return true }
         return (try? credentials.checkSending(to: address.host, isEncrypted: tls != nil)) != nil

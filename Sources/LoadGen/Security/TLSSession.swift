@@ -7,7 +7,7 @@ import NIOSSL
 
 /// One thread creates, uses and releases a session.
 final class TLSSession {
-    /// One read takes up to two TLS records.
+    /// Room for about two TLS records of the largest size.
     private static let readBytes = 32 * 1024
 
     private let socket: Int32

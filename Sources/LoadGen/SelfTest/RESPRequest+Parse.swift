@@ -2,7 +2,7 @@
 
 extension RESPRequest {
     /// The first complete array of bulk strings in `bytes`.
-    /// - Returns: its words and its length in bytes; nil when more bytes must come.
+    /// - Returns: its words and its length in bytes; nil when it is incomplete or a length is invalid.
     static func parse(_ bytes: [UInt8]) -> (words: [[UInt8]], byteCount: Int)? {
         var position = 0
         func number() -> Int? {

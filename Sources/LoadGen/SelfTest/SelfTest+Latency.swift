@@ -83,8 +83,8 @@ extension SelfTest {
         return trial.point(try objective("max<10s")).response
     }
 
-    /// Shows coordinated omission, which most load generators have. Closed-loop clients send nothing while the server
-    /// stalls, so each stall appears as only one slow operation per client.
+    /// Shows coordinated omission. Closed-loop clients send nothing while the server stalls, so each stall appears as
+    /// only one slow operation per client.
     static func naiveMethod() throws(LoadGenError) -> SelfTestVerdict {
         let server = try ScriptedServer(stalling)
         defer { server.stop() }

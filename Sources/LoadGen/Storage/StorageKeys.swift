@@ -1,4 +1,4 @@
-// Keys and values as db_bench makes them, so that both engines are given the same work. Not for keys of anything else.
+// Keys and values in db_bench's format. The random sequences differ from db_bench's.
 import Base
 import LabKit
 

@@ -26,7 +26,7 @@ enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
-    /// Walks keys in order or merges levels, which only an ordered engine has.
+    /// Whether the verb needs `LSMStore`: its iterator, its `multiGet` or its compaction.
     var needsOrder: Bool {
         switch self {
         case .readseq, .seekrandom, .multireadrandom, .compact: true

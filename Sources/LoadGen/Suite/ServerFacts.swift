@@ -36,7 +36,7 @@ struct ServerFacts: Hashable, Sendable {
             let end = line.lastIndex(of: "}")
         else { return ServerFacts() }
         var labels: [String: String] = [:]
-        // Values of these labels are plain words: no quotes, commas or escapes.
+        // A value is cut at its first comma, so only the first of several disk faults is kept.
         for pair in line[line.index(line.startIndex, offsetBy: metric.count + 1)..<end].split(separator: ",") {
             let parts = pair.split(separator: "=", maxSplits: 1)
             guard parts.count == 2 else { continue }

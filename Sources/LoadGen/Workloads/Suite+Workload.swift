@@ -1,5 +1,5 @@
 // `LoadGen run`: one workload on the same loops as the suites, the search and the sweep, and its row. What was
-// acknowledged is read back afterwards, as in every run.
+// acknowledged is read back afterwards, except records that were produced without acks=quorum.
 import Base
 import LabKit
 

@@ -81,7 +81,7 @@ struct WorkloadPlan: Hashable, Sendable {
 
     static let keysMax: UInt32 = 10_000_000
     static let recordBytesMax = 1 << 20
-    /// The limit for a batch's record bytes, which a server must accept as one request.
+    /// The limit for a batch's values. The broker's limit is the same, but also counts the batch's framing.
     static let batchBytesMax = 8 << 20
     static let readersMax = 64
     /// On one machine.

@@ -1,5 +1,4 @@
-// The error of a `Server` command: an exit status, and one sentence that names the problem and the remedy. It never
-// carries a chain of causes, because the user reads only one line.
+// The error of a `Server` command: an exit status, and one sentence that names the problem and often the remedy.
 
 /// A command that failed.
 struct CommandError: Error, Hashable, Sendable, CustomStringConvertible {

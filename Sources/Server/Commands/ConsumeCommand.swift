@@ -75,7 +75,7 @@ struct ConsumeCommand: AsyncParsableCommand {
         let partitions = partition.isEmpty ? offset.map { _ in [0] } : numbers.isEmpty ? nil : numbers
         try await broker.withClient { client in
             if let group { return try await consume(in: group, client, wanted) }
-            // Copy the options once: reading an `@Option` costs as much as printing a record.
+            // Copy the options once, to avoid going through `@Option` for each record.
             let (topic, format) = (self.topic, self.format)
             let records = client.records(
                 of: topic, partitions: partitions, from: start, options: ReadOptions(follows: !exitAtEnd))

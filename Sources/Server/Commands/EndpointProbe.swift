@@ -1,5 +1,5 @@
-// Checks that a gRPC server listens at one of the given addresses. If none does, a command fails within a second
-// instead of retrying until its request times out. The probe doesn't check that the server can serve requests.
+// Checks that a gRPC server listens at one of the given addresses. If none does, a command fails early instead of
+// retrying until its request times out. The probe doesn't check that the server can serve requests.
 import Glibc
 import NIOCore
 import NIOPosix
@@ -12,8 +12,8 @@ enum EndpointProbe {
     private static let pause = Duration.milliseconds(50)
     private static let notGRPC = "what answers there does not speak gRPC: it may be the port for HTTP or RESP"
 
-    /// Returns as soon as an address accepts a connection and either answers in HTTP/2 or stays silent, as a busy
-    /// server may.
+    /// Returns as soon as an address accepts a connection. Without `tls`, it must also answer in HTTP/2 or stay silent,
+    /// as a busy server may.
     /// - Throws: `CommandError` with the reason, if no address did so in time.
     static func check(_ addresses: [ListenAddress], tls: ClientTLS? = nil) async throws(CommandError) {
         let deadline = ContinuousClock.now + patience

@@ -128,7 +128,7 @@ extension ListenAddress {
         }
     }
 
-    /// Runs `body` with a new socket and the first address that the host has; nil when it has none.
+    /// Runs `body` with a new socket and the host's first address; nil if either can't be obtained.
     func withSocket<Answer>(
         _ type: __socket_type, family: Int32 = AF_UNSPEC, _ body: (Int32, addrinfo) -> Answer
     ) -> Answer? {

@@ -1,5 +1,5 @@
 // `Server produce`: appends messages from the command line, a file or standard input, and prints the offset of each. It
-// never prints an offset that the broker did not confirm, and stores no duplicates when a leader fails.
+// prints `?` if the receipt has no offset. Retries are left to `Producer`.
 import ArgumentParser
 import Glibc
 import StrataClient

@@ -1,5 +1,5 @@
-// `Server topics`: lists, creates and describes topics, with the flags that users of the old systems know. All other
-// operations are subcommands; see TopicsCommand+Changes.swift.
+// `Server topics`: lists, creates and describes topics with `--list`, `--create` and `--describe`. All other operations
+// are subcommands; see TopicsCommand+Changes.swift.
 import ArgumentParser
 import Base
 import StrataClient

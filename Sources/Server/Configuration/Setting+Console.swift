@@ -1,4 +1,4 @@
-// The setting of the web console. Without it the console must never read a file.
+// The setting of the web console. Without it the console offers no reports.
 
 extension Setting {
     static let consoleReports = Setting(

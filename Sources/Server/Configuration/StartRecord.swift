@@ -42,7 +42,7 @@ struct StartRecord: Sendable {
     /// Counts a start of the data folder `folder`, durably.
     ///
     /// A missing or damaged counter restarts at the Unix time in seconds. The old counter began the same way and grew
-    /// by one per start, so the new one is far higher. Losing the file therefore doesn't lock a member out.
+    /// by one per start. So the new one is higher, unless the clock went back or starts came faster than one a second.
     init(folder: String, fileSystem: any FileSystem, seconds: UInt64 = UInt64(max(1, Date().timeIntervalSince1970)))
         throws
     {

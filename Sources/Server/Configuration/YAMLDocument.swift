@@ -1,5 +1,5 @@
-// Reads a configuration file as YAML and finds the line of each key. JSON is also YAML, so this serves both formats.
-// Only JSON's types are accepted: unlike in YAML 1.1, `on` and `0640` stay as they were written.
+// Reads a configuration file as YAML and finds the line of each key. Almost all JSON is YAML, so this serves both
+// formats. Values get JSON's types only: unlike in YAML 1.1, `on` and `0640` stay as they were written.
 import Yams
 
 /// A configuration file with the places of its keys.
@@ -62,7 +62,7 @@ struct YAMLDocument {
         }
     }
 
-    /// The core schema of YAML 1.2, without its numbers in other bases.
+    /// Reads an unquoted null, truth value or number as JSON spells it. `~` and an empty value are null too.
     private static func value(of scalar: Node.Scalar) -> JSONValue {
         let text = scalar.string
         guard scalar.style == .plain else { return .string(Array(text.utf8)) }

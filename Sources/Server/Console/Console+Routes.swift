@@ -9,7 +9,7 @@ import Hummingbird
 import NIOCore
 
 extension Console {
-    /// Reads count as `Status`, so that looking at the console does not show up in its own charts.
+    /// All these routes count as `Status`, so that they stay out of the console's own request charts.
     func addRoutes(to table: HTTPRouteTable) {
         let (status, monitor) = (table.operations.status, HTTPAccess.permission(.read, .cluster))
         table.add("/", status, [([.get, .head], .page, { [page] _, _ in page.response })])

@@ -41,7 +41,7 @@ struct DoctorFinding: Hashable, Sendable {
         case good
         /// A node runs, slower or less safely than it could.
         case poor
-        /// A node would not start, or not for long.
+        /// A node would not start, or not run well. The command fails.
         case bad
     }
 

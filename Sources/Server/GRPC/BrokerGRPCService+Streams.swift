@@ -71,7 +71,7 @@ extension BrokerGRPCService {
         let bytes = batch.count
         guard await window.enter(bytes: bytes) else { return false }
         func begin() { start(request, batch) { window.answer($0, bytes: bytes) } }
-        // A compressed batch is decompressed before it is stored, so keep it off the event loops.
+        // Validating a compressed batch decompresses it, so keep that off the event loops.
         if RecordBatchView.isCompressed(batch) { await besideEventLoops { begin() } } else { begin() }
         return true
     }
@@ -154,8 +154,9 @@ extension BrokerGRPCService {
     /// The polling interval of a consumer when the partition's list of waiters is full.
     private static let unwaitedPause = Duration.milliseconds(100)
 
-    /// Fetches from the requested position on, and passes each result and its fetch offset to `deliver`. Without
-    /// `follow`, stops at the initial high watermark. With `follow`, ends only by throwing a status.
+    /// Fetches from the requested position on, and passes each non-empty result and its fetch offset to `deliver`.
+    /// Without `follow`, stops after the fetch that reaches the initial high watermark; that fetch may go beyond it.
+    /// With `follow`, ends only by throwing.
     private func pump(
         _ request: Strata_V1_ConsumeRequest, begin: (UInt64, PartitionOffsets) async throws -> Void = { _, _ in },
         deliver: (FetchedBatches, UInt64) async throws -> Void
@@ -274,7 +275,7 @@ extension BrokerGRPCService {
         return found
     }
 
-    /// Resolves the start position. "Latest" is the high watermark in `offsets`, which comes from a confirmed leader
+    /// Resolves the start position. "Latest" is the high watermark in `offsets`, which is this node's. It must lead,
     /// unless the request allows followers.
     private func startOffset(
         _ request: Strata_V1_ConsumeRequest, in offsets: PartitionOffsets, _ end: StreamEnd

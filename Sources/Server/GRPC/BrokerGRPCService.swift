@@ -1,5 +1,5 @@
-// The broker over gRPC: topics, metadata and single batches. It only translates; a request that reaches a node that
-// does not lead is answered with the leader's address. The streams are in BrokerGRPCService+Streams.swift.
+// The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
+// leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
 import AccessControl
 import Base
 import Broker
@@ -110,7 +110,7 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
         }
     }
 
-    /// Hands one batch to the broker; `respond` is called once, on any thread, by the request's deadline at the latest.
+    /// Hands one batch to the broker; `respond` is called once, on any thread, with the result or a time-out.
     func start(
         _ request: Strata_V1_ProduceRequest, _ batch: [UInt8],
         respond: @escaping @Sendable (Strata_V1_ProduceResponse) -> Void

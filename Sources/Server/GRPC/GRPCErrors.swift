@@ -1,6 +1,6 @@
-// How a failed request looks over gRPC. In the broker's unary calls and in ProduceStream an error is data: a code with
-// Kafka's number, a sentence, and the leader to ask. Where a response has no room for it (Consume, the key-value calls)
-// it is a gRPC status, and the same code and leader travel in the status's metadata.
+// How a failed request looks over gRPC. In CreateTopic, Produce and ProduceStream a `RequestError` is data: a code with
+// Kafka's number, a sentence, and the leader to ask. Where a response has no room for it (metadata, Consume, the
+// key-value calls) it is a gRPC status, and the same code and leader travel in the status's metadata.
 import Broker
 import Cluster
 import GRPCCore

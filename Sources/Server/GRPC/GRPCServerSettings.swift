@@ -25,8 +25,8 @@ enum GRPCServerSettings {
     /// The shortest allowed interval of the pings by which a client detects a dead node, with or without calls.
     static let clientPingSecondsMin = 1
 
-    /// Runs all gRPC connections and calls. The TCP peer transport uses other event loops, so that a client's large
-    /// batch can't delay its heartbeats.
+    /// Runs the listener's connections and calls. The TCP peer transport uses other event loops, so that its heartbeats
+    /// don't queue behind a gRPC client's large batch.
     static let executor = EventLoopExecutor(MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount))
 
     private static func config(

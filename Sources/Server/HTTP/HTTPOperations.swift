@@ -50,7 +50,7 @@ extension OperationMetrics {
 }
 
 extension RequestOutcome {
-    /// Classifies an HTTP status. A missing key (404) counts as success.
+    /// Classifies an HTTP status. Every 404 counts as success, because it is the answer for a missing key.
     init(_ status: Int) {
         self =
             switch status {

@@ -1,5 +1,5 @@
 // Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. An
-// unsupported method gets 405 with `Allow`. An unauthenticated caller must never learn which paths exist.
+// unsupported method gets 405 with `Allow`. Where credentials are required, they are checked before a 404 or 405.
 import AccessControl
 import Base
 import Cluster

@@ -5,7 +5,7 @@
 //   DELETE  /cluster/members/NAME                      removes a member
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
-// Any node answers. A change returns once the desired membership is stored; the groups reconcile in the background.
+// Any node answers. A change of members returns once the desired membership is stored; the groups reconcile later.
 import AccessControl
 import Cluster
 import Foundation

@@ -4,9 +4,9 @@
 //   DELETE     /session    ?client=N              {"success":true}
 //   PUT, POST  /increment  ?key=K[&by=N]          {"success":true,"value":N}
 //
-// A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`), in the query or in
-// the body of `/set`, `/delete` or `/increment`. A retry with the same `client` and `sequence` is not applied again and
-// gets the first answer. See Docs/Sessions.md.
+// A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`). Give them where the
+// key is, in the query or in the body. A retry with the same `client` and `sequence` is not applied again, and gets the
+// first answer while the session remembers it. See Docs/Sessions.md.
 import Cluster
 import Hummingbird
 import KeyValue

@@ -11,8 +11,9 @@
 //   GET       /hash     ?group=kv[&index=N]    {"group","applied","hash",...}; see HTTPRoutes+Hash
 //   /cluster and below: HTTPRoutes+Cluster.swift
 //
-// HEAD is allowed wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of keys and
-// values. A route must never report success before the store does, and never ignore an unknown field or parameter.
+// These paths allow HEAD wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of
+// keys and values. A route must never report success before the store does. A route that reads its query or its body
+// refuses unknown names there.
 import Cluster
 import Foundation
 import HTTPTypes

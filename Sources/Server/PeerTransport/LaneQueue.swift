@@ -1,5 +1,5 @@
-// Queues one lane's messages for one peer, from the host's thread, which must not wait, to a stream, which may. The
-// queue is bounded in bytes. It drops batches that don't fit, as a network would, and Raft resends them.
+// Queues one lane's messages for one peer, from the node's threads, which must not wait, to a stream, which may. The
+// queue is bounded in bytes. It drops batches that don't fit, as a network would.
 import Cluster
 import Synchronization
 

@@ -14,8 +14,8 @@ final class PeerArrivals: Sendable {
         fileprivate func count() { number.add(1, ordering: .relaxed) }
     }
 
-    /// A peer process counts as alive for this long after its last message; a killed one's sockets close at once. A
-    /// restart takes longer, so a restarted member isn't mistaken for a copy of itself.
+    /// A peer process counts as alive for this long after its last message, while its connection is open. A killed
+    /// process's sockets close at once, so its successor need not wait that long.
     static let aliveNanoseconds: UInt64 = 500_000_000
 
     private struct Key: Hashable {

@@ -12,7 +12,7 @@ enum PeerTransportKind: String, Sendable, CaseIterable {
 
 /// The outgoing channel to one connected peer.
 protocol PeerChannel: AnyObject, Sendable {
-    /// Queues a batch; must not block, may drop. Called from the host's thread.
+    /// Queues a batch; must not block, may drop. Called from the host's thread, log writers and snapshot threads.
     func push(_ batch: PeerBatch, lane: PeerLane)
 
     /// Batches that were dropped because too many bytes waited.

@@ -10,7 +10,7 @@ import Synchronization
 struct PeerRefusalReason: Hashable, Sendable {
     /// For this node's own log.
     var why: String
-    /// For the other side. It has no names or IDs, unless the peer was once a member.
+    /// For the other side. A stranger learns no member's name and no cluster ID from it.
     var told: String
 }
 

@@ -44,7 +44,7 @@ final class PeerNetwork: PeerTransport {
     private let logger: Logger
     private let connections = Mutex<[NodeID: Connection]>([:])
     private let connecting = Mutex<Set<ListenAddress>>([])
-    /// The reason for each address whose last connection attempt failed.
+    /// The reason for each address whose last finished link failed. It stays while a newer link runs.
     private let failures = Mutex<[ListenAddress: String]>([:])
     private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)
@@ -107,7 +107,7 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// Lists the unreachable addresses, each with its reason.
+    /// Lists the addresses whose last finished link failed, each with its reason.
     var obstacles: [String] {
         failures.withLock { $0 }.map { "\($0.key): \($0.value)" }.sorted()
     }

@@ -11,7 +11,7 @@ struct PeerTiming: Hashable, Sendable {
 
     /// The fewest heartbeat intervals in an election time-out.
     static let heartbeatsPerElectionMin = 3
-    /// Length of the host's tick; shorter times are rounded up to it.
+    /// Length of the host's tick; times are rounded up to whole ticks.
     private static let tickMilliseconds = 10
 
     /// The error message if the election time-out is too short for the heartbeat interval.
@@ -37,7 +37,7 @@ struct PeerTiming: Hashable, Sendable {
                 2, standard.retryTicks.upperBound * loss / standard.lossTicks)
         settings.raft.readForwardTicks = loss
         settings.raft.stallTicks = max(standard.stallTicks, 2 * loss)
-        // A request's time-out must allow for two elections.
+        // A request's time-out, in nanoseconds, lasts at least six election time-outs.
         settings.requestTimeout = max(settings.requestTimeout, UInt64(electionMilliseconds) * 6_000_000)
     }
 }

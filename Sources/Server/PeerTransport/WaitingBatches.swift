@@ -1,5 +1,5 @@
-// Batches queued for a connection, oldest first, bounded in bytes. A heartbeat replaces the previous one in the queue.
-// After a pause or a network partition, the peer therefore gets only one heartbeat per kind and group.
+// Batches queued for a connection, oldest first, bounded in bytes. A batch of only heartbeats replaces earlier such
+// batches whose kinds and groups it covers. So heartbeats don't pile up during a pause or a network partition.
 import Cluster
 
 struct WaitingBatches {

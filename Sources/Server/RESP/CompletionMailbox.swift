@@ -1,6 +1,6 @@
 // Passes finished requests from engine threads to the event loop that owns their connections. Each event loop has one
-// mailbox. However many requests a commit finishes, the loop wakes once and each connection writes and flushes once.
-// Completions are never processed on the engine's thread.
+// mailbox. Completions that arrive before the loop drains it share one wake-up, and each connection answers its own
+// together. Completions are never processed on the engine's thread.
 import Cluster
 import NIOCore
 import Synchronization

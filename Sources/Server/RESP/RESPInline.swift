@@ -6,7 +6,7 @@ import NIOCore
 /// The quoting rules of inline commands.
 enum RESPInline {
     /// Appends the arguments of `line` to `output`, unquoted and back to back, and their ranges, relative to its reader
-    /// index, to `ranges`. False when the quotes don't balance.
+    /// index, to `ranges`. False when a quote isn't closed, or a byte other than a blank follows a closing quote.
     /// - Complexity: O(n) in the bytes of the line.
     static func split(_ line: UnsafeRawBufferPointer, into output: inout ByteBuffer, ranges: inout [Range<Int>]) -> Bool
     {

@@ -1,11 +1,11 @@
-// The bounds of the RESP front end. Every queue and every length that a client can make grow is named here.
+// The bounds of the RESP front end. Those that all listeners share are in `ConnectionLimits`.
 import KeyValue
 
 /// Limits of one RESP connection and of the listener.
 enum RESPLimits {
     /// One line of plain text: an inline command or the header of an array or a bulk string.
     static let lineBytesMax = 64 * 1024
-    /// Elements of one command, as in Redis.
+    /// Elements of one command.
     static let argumentsMax = 1024 * 1024
     static let bulkBytesMax = KeyValueLimits.valueBytesMax
     /// The size of a whole command: the largest SET, plus room for a long DEL.

@@ -200,7 +200,7 @@ extension RESPParser {
         /// Reads `*N\r\n` or `$N\r\n` at the offset. `*-1` is an empty command, as in Redis. A number has one spelling:
         /// no plus, no leading zeros.
         private mutating func header(in bytes: UnsafeRawBufferPointer, max: Int) -> Header {
-            // A sign, ten digits and the line's end; anything longer is no length.
+            // The most bytes of sign and digits; few enough that `value` can't overflow.
             let headerBytesMax = 16
             let start = offset + 1
             var index = start

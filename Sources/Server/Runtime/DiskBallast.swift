@@ -1,6 +1,6 @@
 // Reserves space so that a node can start on a full disk, like CockroachDB's ballast file. Every start writes some
 // files, which fails if another program has filled the disk. On a full disk the ballast is deleted before anything is
-// opened; the next start with enough space recreates it. It must never take space that records could need.
+// opened; the next start with enough space recreates it.
 import FileIO
 import Logging
 

@@ -1,6 +1,5 @@
-// Runs tasks on the event loops of their connections. On the cooperative pool each message would change threads twice,
-// which costs more than most calls. These tasks must not block or compute for long, because all connections of the loop
-// would wait.
+// Runs tasks on the group of event loops that serves their connections. On the cooperative pool each message would
+// change threads twice. These tasks must not block or compute for long, because all connections of the loop would wait.
 import NIOCore
 import NIOPosix
 import Synchronization

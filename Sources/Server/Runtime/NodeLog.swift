@@ -8,7 +8,7 @@ import Synchronization
 enum LogFormat: String, Sendable, CaseIterable {
     /// `2026-12-19T23:30:00+0000 info strata: node=node1 [Server] node is running`
     case text
-    /// `{"level":"info","message":"node is running","node":"node1","time":"2026-12-19T23:30:00.123Z"}`
+    /// One object with `level`, `message`, `source`, `time`, and the metadata, such as `node`.
     case json
 }
 

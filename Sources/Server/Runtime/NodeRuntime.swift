@@ -45,7 +45,7 @@ final class NodeRuntime: Sendable {
     /// Hashes whole stores and logs, and prepares backups: one at a time, at low priority.
     private let hashing = BlockingPool(name: "strata-hash", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let stateHash = Mutex<NodeStateHash?>(nil)
-    /// Runs snapshot tasks on one thread, so that they stay in order and never delay reads or log writes.
+    /// Runs snapshot tasks in order, apart from reads and log writes. Independent tasks run on `chunkThreads`.
     private let snapshotThread = BlockingPool(
         name: "strata-snapshot", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let chunkThreads = BlockingPool(

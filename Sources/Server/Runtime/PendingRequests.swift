@@ -1,6 +1,6 @@
 // Requests that wait for the engine, each with a deadline, so that no client waits forever. The engine answers through
 // a callback on its own thread. The answer or the deadline, whichever is first, resolves a request exactly once. All
-// requests share one table and one timer, because a timer per request would cost more than the request itself.
+// requests share one table and one timer, which saves scheduling a timer for each.
 import Cluster
 import NIOCore
 import NIOPosix

@@ -1,6 +1,6 @@
 // Metrics of client requests: counts by front end, operation and outcome, latencies, and each front end's connections
-// and bytes. The front ends create their instruments once; a request costs three relaxed additions. An operation's
-// series appear with its first request, so a node exposes only operations that are in use.
+// and bytes. The front ends create their instruments once; outcome and latency cost three relaxed additions. An
+// operation's series appear with its first request, so a node exposes only operations that are in use.
 import Base
 import Cluster
 import Logging
@@ -95,7 +95,7 @@ final class OperationMetrics: Sendable {
     /// Probes, scrapes and the console's own requests, which the console does not show.
     fileprivate var isMonitoring: Bool { api == "Status" }
 
-    /// Counts a request's payload bytes: keys, values and records, without protocol overhead.
+    /// Counts a request's payload bytes: keys and values over RESP, record batches over gRPC, whole bodies over HTTP.
     func count(received: Int, sent: Int) {
         if received > 0 { receivedBytes.increment(by: UInt64(received)) }
         if sent > 0 { sentBytes.increment(by: UInt64(sent)) }
@@ -203,7 +203,7 @@ final class RequestMetrics: Sendable {
         return Dictionary(counts, uniquingKeysWith: +)
     }
 
-    /// The totals of each front end, excluding monitoring requests.
+    /// The totals of each front end. Request counts exclude monitoring; bytes and connections include it.
     var totals: [FrontEndTotals] {
         let all = operations.withLock { $0 }
         return [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp)].map { frontEnd, sockets in

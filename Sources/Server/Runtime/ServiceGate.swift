@@ -1,5 +1,5 @@
-// Forwards the front ends' requests to the node's services. While the cluster is forming or the node is starting, every
-// request fails as unavailable, which guarantees that nothing was written.
+// Forwards the front ends' requests to the node's services. While the cluster is forming or the node is starting, it
+// reports the status itself. Other requests fail as unavailable, which guarantees that nothing was written.
 import AccessControl
 import Broker
 import Cluster

@@ -1,5 +1,5 @@
-// A log writer: a thread that drains its queue, stores each group's requests with one write and one sync, and tells the
-// host. Requests that arrive during a sync form the next batch (group commit). A failed write or sync is never retried.
+// A log writer: a thread that drains its queue, joins each group's appends so that they share a sync, and tells the
+// host. Requests that arrive during a sync form the next batch (group commit). It never retries a failed write or sync.
 import Base
 import Cluster
 import Foundation

@@ -1,5 +1,5 @@
 // `Server storage`: looks at the files of stores that are not running. Verification and dumps change nothing; salvage
-// writes into a new folder only.
+// writes into a new folder only. The other repairs change the data folder in place.
 import ArgumentParser
 import Base
 import FileIO

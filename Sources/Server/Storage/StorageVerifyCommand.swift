@@ -1,4 +1,4 @@
-// `Server storage verify`: checks every byte of a stopped node's stores and segmented logs. It changes nothing.
+// `Server storage verify`: checks the files of a stopped node's stores and segmented logs. It changes nothing.
 import ArgumentParser
 import Base
 import FileIO
@@ -7,7 +7,7 @@ import SegmentedLog
 import Storage
 import StrataNode
 
-/// Reads every byte of every store and every log below a folder.
+/// Verifies the stores and logs that it finds in a folder or below it.
 struct StorageVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify", abstract: "Checks every checksum of every store and log below a folder.",

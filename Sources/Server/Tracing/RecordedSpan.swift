@@ -103,7 +103,7 @@ struct OTLPExport: Codable, Sendable {
 }
 
 struct OTLPAttribute: Codable, Sendable {
-    /// Exactly one field is set. Integers are strings, because JSON numbers can't hold 64 bits.
+    /// Exactly one field is set. Integers are strings, as OTLP JSON encodes 64-bit integers.
     struct Value: Codable, Sendable {
         var stringValue: String?
         var intValue: String?

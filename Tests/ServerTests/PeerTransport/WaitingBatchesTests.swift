@@ -1,4 +1,4 @@
-// A new heartbeat replaces a queued one (issue 15, 7.1). All other messages stay, in order.
+// A new heartbeat replaces a queued one. All other messages stay, in order.
 import Base
 import Raft
 import SegmentedLog

@@ -1,7 +1,6 @@
 // Refuses new records and keys while the node's disk is nearly full. The reserved space is for prefix trims, elections
 // and store files, so the node keeps serving reads and accepts writes again once space is free. Followers may use half
-// of the reserve for entries from leaders with more space. A log write that does hit a full disk stops the node, like
-// any failed log write.
+// of the reserve for entries from leaders with more space, and 7/8 if their group has no majority without them.
 public import Cluster
 public import FileIO
 import Synchronization
@@ -52,7 +51,7 @@ public final class DiskWatermark: Sendable {
                 + "retention.bytes, Server topics delete-records) or other files are")
     }
 
-    /// The result of the last check; nil before the first one or if the file system does not report its space.
+    /// The result of the last successful check; nil if there was none.
     public var space: DiskSpace? { lastSpace.withLock { $0 } }
 
     /// Starts a check if one is due. Returns at once.

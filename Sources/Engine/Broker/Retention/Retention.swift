@@ -13,7 +13,7 @@ public final class Retention: Sendable {
     /// Nanoseconds between retention checks.
     public static let interval: UInt64 = 5_000_000_000
 
-    /// Cached batch timestamps of a partition, so that no segment is scanned twice.
+    /// Cached batch timestamps of a partition, so that a segment is not scanned at every check.
     private struct KnownTimes {
         /// The oldest segment's highest timestamp, or that of its last batch while that batch has not expired.
         var oldest: (segment: SegmentedLog.Extent, time: Int64, isNewest: Bool)?

@@ -1,6 +1,6 @@
 // The encoding of the controller's state, for the file `state` and for snapshots; see Docs/Formats/controller.md.
-// Decoding rejects incomplete data and states that no log could produce. Every field of ControllerState must be written
-// here, or replicas would differ after a restart; ControllerSnapshotTests compares all fields.
+// Decoding rejects incomplete data, duplicate ids and numbers out of range. Every field of ControllerState must survive
+// the encoding, or replicas would differ after a restart; ControllerSnapshotTests compares all fields.
 import AccessControl
 import Base
 import CEngine

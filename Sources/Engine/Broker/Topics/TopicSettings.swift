@@ -6,7 +6,7 @@ import SegmentedLog
 
 /// When the records of a topic reach the disks. The raw value is its number in the controller's log and never changes.
 public enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
-    /// Records are synced before they are acknowledged.
+    /// Records are synced before they are committed, unless the node runs with a weaker durability.
     case sync = 0
     /// Records are synced once a second.
     case interval = 1

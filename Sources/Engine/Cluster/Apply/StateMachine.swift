@@ -61,8 +61,8 @@ public enum Admission: Sendable {
 ///
 /// The host's thread may call these members at any time, even while a worker applies entries: ``validate(_:)``,
 /// ``grows(by:)``, ``admit(_:at:)``, ``withdraw(from:)``, ``join(_:)``, ``answerCount(of:)``,
-/// ``stamp(_:baseOffset:term:)``, ``recordCount(of:)``, ``needsBackpressure``, ``startOffset`` and
-/// ``discard(before:)``.
+/// ``stamp(_:baseOffset:term:)``, ``recordCount(of:)``, ``needsBackpressure``, ``startOffset``, ``discard(before:)``,
+/// ``frameKind``, ``replay`` and ``snapshotStore``.
 public protocol StateMachine: AnyObject {
     /// The kind of frame that its commands travel in.
     var frameKind: FrameKind { get }

@@ -103,7 +103,7 @@ extension Group {
         resumeSnapshot()
     }
 
-    /// Throttles proposals by the delay that the store asked for. Followers have no proposals to delay.
+    /// Throttles proposals by the delay that the store asked for. Only a leader throttles.
     private func throttleProposals(by owed: UInt64) {
         guard owed > 0, core.role == .leader else { return }
         HostCounters.add(proposals.throttle(by: owed, now: context.now), to: context.counters.throttledNanoseconds)

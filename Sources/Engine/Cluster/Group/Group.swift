@@ -199,10 +199,10 @@ final class Group {
                 || !core.configurationEntries.isEmpty || core.hardState.isRecovering)
     }
 
-    /// Whether other threads are using the group's files.
+    /// Whether a log write or an apply task is running. Log reads and snapshot tasks don't count.
     var isInUse: Bool { log.isWriting || applier.isWorking }
 
-    /// True while the group sleeps and no request or log write waits for time to pass.
+    /// True while the group sleeps, is not dirty, and has no queued proposal, pending write, read or apply waiter.
     var needsNoTicks: Bool {
         core.isAsleep && !slot.isDirty && proposals.isEmpty && writes.isEmpty && reads.isEmpty && waiters.isEmpty
     }

@@ -61,7 +61,7 @@ public protocol ClusterAdministration: AnyObject, Sendable {
     /// Reports the cluster as this node sees it.
     func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void)
 
-    /// Changes the desired membership and answers with its new version. The groups reconcile in the background.
+    /// Changes the desired membership and answers with the command's log index. The groups reconcile in the background.
     func change(_ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
     /// Sends leadership of one group, or of all, to a member; answers how many transfers this node has started or

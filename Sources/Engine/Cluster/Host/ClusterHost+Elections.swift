@@ -22,7 +22,7 @@ extension ClusterHost {
         }
     }
 
-    /// Up to this many groups may hold quick elections at once: the disk writes their votes within a few milliseconds.
+    /// Up to this many groups may hold quick elections at once. The votes of more groups would queue for the disk.
     static let quickGroupsMax = 32
     /// Ticks between two candidates: enough for an election, including the writes of its votes.
     private static let turnTicks = 2

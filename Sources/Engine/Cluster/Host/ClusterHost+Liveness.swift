@@ -7,11 +7,11 @@ extension ClusterHost {
     /// leases become invalid.
     static let ticksPerTurnMax: UInt64 = 2
 
-    /// Ticks between heartbeats of a node whose groups all sleep. Three heartbeats fit into the time after which peers
-    /// consider it lost.
+    /// Ticks between heartbeats of a node whose groups all sleep. With the default loss time, three heartbeats fit into
+    /// the time after which peers consider it lost.
     static let idleHeartbeatTicks = 7
 
-    /// Whether the next heartbeat is the only pending timer.
+    /// Whether the node can skip ticks until its next heartbeat.
     var needsNoTicks: Bool {
         schedule.awake.isEmpty && parked.isEmpty && forwarded.isEmpty && unsealed.isEmpty && handover == nil
             && !membership.isDeparting && leaving.hasNoWaiters && delayed.isEmpty
@@ -39,7 +39,7 @@ extension ClusterHost {
         for peer in peers.known { roundTrips.voidAnswers(of: peer, now: now) }
     }
 
-    /// Once a tick: says that this node is alive, and tells the groups of nodes that went silent.
+    /// Once a tick: sends the node's heartbeat if it is due, and tells the groups of nodes that went silent.
     /// - Returns: true when it was time for a heartbeat.
     func watchPeers() -> Bool {
         ticksToHeartbeat -= 1
@@ -64,7 +64,7 @@ extension ClusterHost {
         return isHeartbeatDue
     }
 
-    /// Reports the loss and the return of a majority of voters. Without one, no group keeps its leader.
+    /// Reports the loss and the return of a majority of the cluster's voters.
     private func watchQuorum() {
         let voters = members.current.members.filter { $0.role == .voter }.map(\.member)
         guard voters.count > 1, let hasQuorum = peers.quorumChange(voters: voters.map(\.id), own: member.id) else {
@@ -108,7 +108,8 @@ extension ClusterHost {
         }
     }
 
-    /// While the disk is stalled, resigns all leaderships and prevents campaigns. Called on every tick.
+    /// While the disk or the store's maintenance is stalled, resigns leaderships and prevents campaigns, except as a
+    /// sole voter. Called on every tick.
     func watchStorage() {
         let isStorageNew = stalls.watchStorage(
             busySince: environment.storageBusySince(), now: now, limit: settings.storageStallLimit.value)

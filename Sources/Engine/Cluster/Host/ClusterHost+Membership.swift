@@ -52,7 +52,7 @@ extension ClusterHost {
 
     /// Takes the next step in each group led here. Only a few partitions add replicas at a time, to leave disk and
     /// network bandwidth for clients.
-    /// - Returns: true if all groups led here have their desired members.
+    /// - Returns: true if all groups led here have their desired members and none yielded to its preferred leader.
     private func reconcileGroups() -> Bool {
         let (declared, all) = (membership.declared, membership.target)
         let led = groups.filter { $0.core.role == .leader }

@@ -97,7 +97,8 @@ extension ClusterHost {
 
     /// Closes a running or out-of-service group on this node permanently. Call it on the host's thread.
     ///
-    /// Waiting requests fail with `refusal`. `done` runs on the host's thread once no thread uses the group's files.
+    /// Queued proposals fail with `refusal`, proposed ones as unknown, and reads as unavailable. `done` runs on the
+    /// host's thread once the group's log writes and apply task have finished.
     public func close(_ id: GroupID, refusal: RequestError, done: @escaping () -> Void) {
         endOutage(of: id)
         parked.take(of: id).fail(refusal)

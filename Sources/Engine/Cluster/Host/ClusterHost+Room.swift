@@ -36,7 +36,7 @@ extension ClusterHost {
                 && group.machine.grows(by: Array(frames.payload(position)))
         }
         guard grows else { return false }
-        // The data is stored twice: in the log and in the store's files.
+        // A group with a store keeps the data twice: in the log and in the store's files.
         let byteCount = 2 * UInt64(frames.byteCount)
         if mayTakeFromReserve(byteCount, for: group) {
             inbox.followerReserve.store(

@@ -246,8 +246,8 @@ extension ClusterHost {
         if isHeartbeatDue { refreshCounters() }
     }
 
-    /// Runs `body` on the host's thread as soon as the group has applied `index`. `body` receives `index`, or the
-    /// newest applied index if the group is already past `index` or `index` is nil.
+    /// Runs `body` on the host's thread as soon as the group has applied `index`; nil waits for no entry. `body`
+    /// receives the applied index, which may be past `index`, or an error such as a timeout.
     public func atApplied(
         _ index: LogIndex?, of id: GroupID, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
     ) {

@@ -1,7 +1,7 @@
 // One node's Raft groups, run by one thread: `poll(now:)` is a turn. A turn looks at control traffic and timers first,
-// then at bulk traffic and clients, then hands out one log submission per group and one batch per peer, then applies a
-// bounded amount of what is committed. Nothing here blocks, reads a clock, or knows a socket; the simulator runs this
-// very code.
+// then at bulk traffic and clients, then submits the groups' log writes and sends the batched messages, then applies a
+// bounded amount of what is committed. Nothing here blocks, has a clock of its own, or knows a socket; the simulator
+// runs this very code.
 public import FileIO
 public import Raft
 public import SegmentedLog
@@ -15,14 +15,14 @@ public final class ClusterHost {
         public var tickInterval: UInt64 = 10_000_000
         /// How long a client's request may stay unanswered.
         public var requestTimeout: UInt64 = 5_000_000_000
-        /// The maximum number of requests that wait for a leader.
+        /// The maximum number of proposals that wait for a leader.
         public var parkedMax = 16_384
-        /// Bytes of the requests that may wait for a leader.
+        /// Bytes of the proposals that may wait for a leader.
         public var parkedBytesMax = 64 * 1024 * 1024
         /// How long one operation on the log's disk may take before this node resigns its leaderships.
         public var storageStallLimit = AdjustableLimit(500_000_000)
         /// How long the store's maintenance may block writers without progress before this node reports itself
-        /// unhealthy and resigns its leaderships. It is far longer than one maintenance task takes on a slow disk.
+        /// unhealthy and resigns its leaderships.
         public var maintenanceStallLimit: UInt64 = 5_000_000_000
         /// The settings of every group's Raft core; times are in ticks.
         public var raft = RaftCore.Settings()

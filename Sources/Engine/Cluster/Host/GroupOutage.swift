@@ -1,5 +1,5 @@
 // Group outages and the scope of failures. A group's failure leaves other groups running; a disk failure stops the
-// node. A failed write or sync always counts as a disk failure.
+// node. A failed write or sync of a running group's log counts as a disk failure.
 public import FileIO
 public import SegmentedLog
 

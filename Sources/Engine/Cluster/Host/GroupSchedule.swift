@@ -1,5 +1,5 @@
 // Selects the groups that a turn visits: dirty groups, which had an event, and on ticks the awake groups, whose timers
-// run. A sleeping group (`RaftCore+Quiescence`) without waiting requests costs nothing.
+// run. A sleeping group (`RaftCore+Quiescence`) without waiting requests gets no Raft ticks.
 import Raft
 
 final class GroupSchedule {

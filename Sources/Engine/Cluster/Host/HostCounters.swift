@@ -8,7 +8,7 @@ public final class HostCounters: Sendable {
     public let candidacies = Atomic<UInt64>(0)
     /// The number of elections that this node won, over all groups.
     public let leaderships = Atomic<UInt64>(0)
-    /// Gaps between turns that were longer than a few ticks.
+    /// Turns that began at least two ticks after a tick was due.
     public let pauses = Atomic<UInt64>(0)
     /// Times that the log's disk was stuck.
     public let storageStalls = Atomic<UInt64>(0)

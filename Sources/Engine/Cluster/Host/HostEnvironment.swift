@@ -4,7 +4,8 @@ public import Raft
 
 /// Performs I/O for a ``ClusterHost``. Calls come from the host's thread and must return at once.
 public protocol HostEnvironment: AnyObject {
-    /// Carries out log writes strictly in the order given, then posts ``HostEvent/stored(_:)`` for each.
+    /// Carries out each group's log writes in the order given, then posts ``HostEvent/stored(_:)``. One receipt may
+    /// cover several requests.
     func submit(_ request: StorageRequest)
 
     /// Reads old entries, in any order, then posts ``HostEvent/fetched(_:)``.

@@ -1,6 +1,5 @@
-// The only way into a host from other threads. Events queue here until the host's next turn; control traffic is kept
-// apart so that a turn can look at it first. Bounded: proposals beyond the bound are refused at once, with a clear
-// error.
+// The way into a host from other threads. Events queue here until the host's next turn; control traffic is kept apart
+// so that a turn can look at it first. Only proposals are bounded here: those beyond the bound are refused at once.
 public import Raft
 import SegmentedLog
 public import Synchronization
@@ -90,8 +89,7 @@ public struct ReceivedMessages: Sendable {
 public final class HostInbox: Sendable {
     /// The maximum bytes of unanswered proposals, from clients and peers together.
     static let clientBytesMax: UInt64 = 128 * 1024 * 1024
-    /// The maximum bytes of bulk traffic per turn. It keeps a turn to a few milliseconds, so control traffic does not
-    /// wait long.
+    /// A turn takes no further bulk events once it has this many bytes, so that control traffic does not wait long.
     static let turnBytesMax = 4 * 1024 * 1024
 
     struct Content {
@@ -109,7 +107,7 @@ public final class HostInbox: Sendable {
     /// Returns whether the cluster has reached a ``FeatureLevel``. Only then may the level's features appear in
     /// commands, or in files that an older version would open after a downgrade.
     public func allows(_ level: UInt32) -> Bool { featureLevel.load(ordering: .relaxed) >= level }
-    /// The disk of the node is nearly full: it takes no command that makes its state grow.
+    /// The disk of the node is nearly full: as a leader it takes no command that makes its state grow.
     public let isDiskLow = Atomic<Bool>(false)
     /// Bytes that the node may still accept as a follower. At 0 it drops entries that grow its state. The value is
     /// `.max` until the first disk check.
@@ -215,7 +213,7 @@ public final class HostInbox: Sendable {
         }
     }
 
-    /// Refuses all queued and future events.
+    /// Fails all queued and future proposals and reads, and drops other events.
     func close() {
         let left = content.withLock { content in
             content.closed = true

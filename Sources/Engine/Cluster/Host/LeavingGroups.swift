@@ -1,5 +1,5 @@
 // Removed groups whose files other threads still use. Code that opens, moves or deletes those files waits here until
-// all submitted tasks have finished.
+// the group's log writes and apply task have finished. Log reads and snapshot tasks are not tracked.
 
 struct LeavingGroups {
     private struct Waiter {
@@ -18,7 +18,7 @@ struct LeavingGroups {
     /// Whether other threads still use the files of a removed group.
     func isInUse(_ id: GroupID) -> Bool { groups.contains { $0.id == id } }
 
-    /// Has `body` called as soon as nobody uses the group's files any more, with the next tick at the earliest.
+    /// Has `body` called once the group is no longer in use, with the next tick at the earliest.
     mutating func whenUnused(_ id: GroupID, _ body: @escaping () -> Void) {
         waiters.append(Waiter(group: id, body: body))
     }

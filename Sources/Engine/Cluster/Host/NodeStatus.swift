@@ -4,7 +4,7 @@
 public enum DiskRoom: String, Hashable, Sendable {
     /// The node accepts all writes.
     case enough
-    /// The node refuses new records and keys from clients.
+    /// The node refuses new records and keys in the groups that it leads.
     case low
     /// The node also drops new records and keys that leaders replicate to it.
     case full
@@ -16,7 +16,8 @@ public struct NodeStatus: Hashable, Sendable {
     public var nodeID: String
     /// The cluster's id, which is fixed when the cluster forms.
     public var clusterID: String
-    /// `forming` until the cluster exists, then the role in the key-value group: Follower, Candidate or Leader.
+    /// The role in the key-value group (`Follower`, `Candidate`, `Leader`), or else `forming`, `starting`,
+    /// `unavailable` or `failed`.
     public var state: String
     /// The term of the key-value group.
     public var term: UInt64
@@ -28,7 +29,7 @@ public struct NodeStatus: Hashable, Sendable {
     public var leader: MemberAddress?
     /// Whether this node leads the key-value group.
     public var isLeader: Bool
-    /// True when the node knows a leader and has no storage failure: it can serve.
+    /// True when the key-value group has a known leader, storage has not failed, and maintenance is not stalled.
     public var isHealthy: Bool
     /// The reason why the node can't serve, if any.
     public var problem: String?

@@ -19,7 +19,7 @@ struct StallWatch {
     }
 
     /// Checks how long maintenance has blocked writers without progress. Returns true when a stall begins. A leader in
-    /// this state blocks the whole cluster, and no follower notices.
+    /// this state blocks its group's writes, and no follower notices.
     mutating func watchMaintenance(stuckSince since: UInt64?, now: UInt64, limit: UInt64) -> Bool {
         let isStalled = hasLasted(since: since, now: now, limit)
         defer { isMaintenanceStalled = isStalled }

@@ -57,7 +57,7 @@ struct LogTail {
         }
     }
 
-    /// Evicts batches that end at or below `index` while more than `keptBytes` are in memory.
+    /// Evicts batches that end at or below `index` while more than `keptBytes` are in memory. The newest batch stays.
     mutating func evict(through index: LogIndex, keeping keptBytes: Int) {
         while head < batches.count - 1, byteCount > keptBytes, batches[head].lastIndex <= index {
             byteCount -= batches[head].byteCount

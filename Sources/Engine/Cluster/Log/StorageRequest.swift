@@ -1,12 +1,12 @@
-// Storage requests and their receipts: the only way for a host to write its logs. A request shares one write and one
-// sync with the requests queued behind it. Requests run on threads that may block.
+// Storage requests and their receipts, through which a host appends to its logs. A request may share one write and one
+// sync with its group's requests queued behind it. Requests run on threads that may block.
 import Base
 public import FileIO
 public import Raft
 public import SegmentedLog
 import Synchronization
 
-/// One group's writes of one turn, in this order: hard state, received snapshot, truncation, entries, one sync.
+/// Writes of one group, in this order: hard state, received snapshot, truncation, seal, entries.
 public struct StorageRequest: Sendable {
     /// A way to record how far a log is durable; see Docs/Decisions/0010-absence-is-evidence.md.
     public enum Seal: Sendable {
@@ -137,7 +137,7 @@ public struct StorageRequest: Sendable {
         return record
     }
 
-    /// Returns the number of durable writes that ``perform(with:)`` needs.
+    /// Estimates the number of durable writes that ``perform(with:)`` needs for hard state, seal and entries.
     public func syncs(with later: [StorageRequest] = []) -> Int {
         let all = [self] + later
         let syncsEntries = durability == .power && all.contains { !$0.frames.isEmpty }
@@ -145,7 +145,7 @@ public struct StorageRequest: Sendable {
             + (seal == nil ? 0 : seal == .end ? 3 : 1)
     }
 
-    /// True when `next` may share this request's write: same group, and nothing has to be cut in between.
+    /// True when `next` may share this request's write: same group and durability, and no truncation, snapshot or seal.
     public func canAbsorb(_ next: StorageRequest) -> Bool {
         next.group == group && next.truncateFrom == nil && next.install == nil && next.seal == nil
             && next.durability == durability

@@ -15,7 +15,7 @@ struct GroupMembers {
     /// The most entries that a learner may lack when it is promoted.
     static let promotionEntriesMax: UInt64 = 256
 
-    /// The base membership and every later change in the log.
+    /// The base membership and the later changes that were in the log at startup or were applied since.
     private(set) var history: MembershipHistory
     /// The desired members; nil means all members of the cluster.
     private(set) var assigned: GroupTarget?

@@ -1,7 +1,7 @@
 // Tells a member from a copy of its data folder. A folder counts its starts, and each start draws a nonce. Peers
-// remember each member's newest start, and a member presents the nonces of its earlier starts. A copied or restored
-// folder has a different history, however often it is started. The check must never refuse the original folder, however
-// often that was started or killed.
+// remember each member's newest start, and a member presents the nonces of its last 64 starts. A copy is detected if
+// that history lacks the start that a peer remembers; an older start can't be checked. The check must never refuse the
+// original folder, however often that was started or killed.
 public import Raft
 
 /// One start of a data folder.

@@ -1,5 +1,5 @@
-// Messages of one turn on their way out, one buffer for each peer and lane, so that a turn sends at most a few batches
-// however many groups had something to say.
+// Messages of one turn on their way out, in a control and a bulk buffer for each peer, so that the messages of many
+// groups share a batch.
 import Base
 import Raft
 import SegmentedLog

@@ -1,6 +1,6 @@
 // Encodes peer messages, the same way on every transport (Docs/Formats/peer-messages.md). Entries travel as the frames
-// that the logs store. Decoding checks every length, checksum and number, so later code can rely on PeerCodecLimits. A
-// malformed batch is refused as a whole.
+// that the logs store. Decoding checks lengths, the frames' checksums and the bounds of PeerCodecLimits. A malformed
+// batch is refused as a whole.
 import Base
 import Raft
 import SegmentedLog
@@ -36,7 +36,8 @@ struct LedGroup: Hashable {
     var term: Term
 }
 
-/// A proposal that reached a follower, on its way to the leader. Never sent twice: a lost answer is "unknown".
+/// A proposal that reached a follower, on its way to the leader. It is sent again only after a "not leader" answer; a
+/// lost answer is "unknown".
 struct ForwardedProposal {
     /// Unique for each start of the sending host.
     var request: UInt64
@@ -288,13 +289,13 @@ extension PeerCodec {
     }
 }
 
-/// Limits on values from peers. Honest nodes stay far below them.
+/// Limits on values from peers.
 enum PeerCodecLimits {
     /// The largest index, term or offset. Counting never reaches it, and the sum of any two fits into 64 bits.
     static let positionMax: UInt64 = 1 << 62
     /// Messages in one batch. A turn sends a few for each group and peer.
     static let messagesMax = 1 << 18
-    /// The largest forwarded payload: the store's largest value plus its envelope.
+    /// The largest forwarded payload; equal to `Group.commandBytesMax`.
     static let proposalBytesMax = 32 * 1024 * 1024
 }
 
@@ -325,7 +326,7 @@ extension RequestError {
         }
     }
 
-    /// The newest kind of ``Invalid`` that any module of this version names.
+    /// The largest code that is decoded as a kind of ``Invalid``.
     private static let invalidMax: UInt8 = 48
 
     /// Decodes an error. A code from a newer version becomes `unknown`.

@@ -1,6 +1,6 @@
-// The proposals that this node has sent to leaders and that are not answered yet. Each is sent at most once to one
-// leader; when its answer is lost the outcome is "unknown", because sending it again could apply it twice. Those of one
-// group keep their order when the leader changes; see ``ForwardOrder``.
+// The proposals that this node has sent to leaders and that are not answered yet. One is sent again only if the
+// receiver returned it. When its answer is lost the outcome is "unknown", because sending it again could apply it
+// twice. Those of one group keep their order when the leader changes; see ``ForwardOrder``.
 import Raft
 
 /// A proposal that was sent to a leader.

@@ -30,8 +30,8 @@ public struct Proposal: Sendable {
     public var frameKind: FrameKind? {
         didSet { if frameKind != nil { mayForward = false } }
     }
-    /// Whether the proposal may overtake parked ones. Set for the node's own proposals and for forwarded ones, which
-    /// the sending peer keeps in order.
+    /// Whether the proposal may overtake parked ones. Set for the command that raises the feature level, and for
+    /// forwarded proposals, which the sending peer keeps in order.
     var isUnordered = false
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     public var requiredLevel: UInt32
@@ -45,7 +45,7 @@ public struct Proposal: Sendable {
     private var counters: HostCounters?
     /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
     public var leaderPatience: UInt64
-    /// Nanoseconds on the host's clock after which the answer is "unknown"; set when the host accepts it.
+    /// The time on the host's clock at which the proposal times out; set when the host accepts it.
     private(set) var deadline: UInt64 = 0
     /// Until when it may wait for a leader; set when the host accepts it.
     private(set) var leaderDeadline: UInt64 = 0

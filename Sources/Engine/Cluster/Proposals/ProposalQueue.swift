@@ -3,7 +3,7 @@
 // state machine can't judge the first of them yet (postpone). Only proposals wait; ticks, messages and reads never do.
 
 struct ProposalQueue {
-    /// The longest throttle delay, in nanoseconds; far below clients' timeouts.
+    /// The longest throttle delay, in nanoseconds; a fifth of the default request timeout.
     static let throttleMax: UInt64 = 1_000_000_000
     /// The longest linger time, in nanoseconds, even with a slow disk or a distant member.
     static let lingerMax: UInt64 = 500_000

@@ -1,5 +1,5 @@
-// Trims the prefix of a log that the state's files cover. A background thread deletes whole segments. Some log always
-// remains, so that a member that was briefly away needs no snapshot.
+// Trims the prefix of a log that the state's files cover. A background thread deletes whole segments, but never the
+// newest one.
 import Raft
 import SegmentedLog
 

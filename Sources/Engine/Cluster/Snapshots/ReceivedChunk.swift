@@ -4,7 +4,7 @@ import CEngine
 import FileIO
 import Raft
 
-/// The header of a batch that holds exactly one chunk (Docs/Formats/peer-messages.md).
+/// The header of a batch that holds exactly one chunk (Docs/Formats/snapshot.md).
 public struct ChunkHead: Sendable {
     /// The size of the header in bytes.
     public static let byteCount = 38

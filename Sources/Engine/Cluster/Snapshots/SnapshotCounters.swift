@@ -13,13 +13,13 @@ public final class SnapshotCounters: Sendable {
     /// Creates counters at zero.
     public init() {}
 
-    /// Snapshots that another member has installed.
+    /// Snapshots that another member has installed, or whose entries it turned out to have.
     public var sent: UInt64 { sentCount.load(ordering: .relaxed) }
     /// Snapshots installed here.
     public var received: UInt64 { receivedCount.load(ordering: .relaxed) }
-    /// Transfers that ended without an installed snapshot, in either direction.
+    /// Transfers that failed, timed out or lost their peer, in either direction.
     public var failed: UInt64 { failedCount.load(ordering: .relaxed) }
-    /// Bytes of files handed to the network.
+    /// Bytes of chunk messages handed to the network, including their headers.
     public var bytesSent: UInt64 { sentByteCount.load(ordering: .relaxed) }
     /// Bytes of files written after they were received.
     public var bytesReceived: UInt64 { receivedByteCount.load(ordering: .relaxed) }

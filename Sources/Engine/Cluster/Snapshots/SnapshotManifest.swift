@@ -25,8 +25,7 @@ public struct SnapshotManifest: Hashable, Sendable {
 
     /// The storage format of the files. The receiver must use the same one.
     public var format: String
-    /// The checkpoint's id, unique across nodes and restarts. Files of an earlier attempt are reused only if it
-    /// matches.
+    /// The checkpoint's id, counted up from a random seed. Files of an earlier attempt are reused only if it matches.
     public var checkpoint: UInt64
     /// The last entry that the files cover.
     public var point: SnapshotPoint

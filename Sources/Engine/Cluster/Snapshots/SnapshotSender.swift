@@ -265,7 +265,7 @@ struct SnapshotSender {
 }
 
 extension SnapshotTask {
-    /// Removes a folder. After a failure, the next checkpoint or restart removes the rest.
+    /// Removes a folder. A failure is reported and not retried.
     static func removal(of folder: String, _ source: SnapshotSource) -> SnapshotTask {
         let (fileSystem, group) = (source.store.fileSystem, source.group)
         return SnapshotTask(group: group) {

@@ -8,12 +8,11 @@ public struct SnapshotSettings: Sendable {
     public var logRetainedForLiveBytes: UInt64 = 1 << 30
     /// The interval between checks for log segments to trim.
     public var compactionInterval: UInt64 = 1_000_000_000
-    /// The size of a chunk in bytes. Each chunk wakes about a dozen threads, so smaller chunks would have too much
-    /// overhead.
+    /// The size of a chunk in bytes. Each chunk passes through several threads, so smaller chunks have more overhead.
     public var chunkBytes = 512 << 10
     /// The largest single disk write, in bytes. A small sync has to wait for the writes queued before it.
     public var writeBytes = 512 << 10
-    /// The most bytes sent and not yet acknowledged.
+    /// The unacknowledged bytes at which the sender stops issuing chunks.
     ///
     /// A small window keeps chunks in the CPU cache and the disk's queue short. The default sustains ``bytesPerSecond``
     /// at a round-trip time of 20 ms.
@@ -24,7 +23,7 @@ public struct SnapshotSettings: Sendable {
     public var syncBytes: UInt64 = 8 << 20
     /// Silence after which the offer is repeated.
     public var retryInterval: UInt64 = 1_000_000_000
-    /// Silence after which a transfer is given up.
+    /// Silence after which the sender gives a transfer up. The receiver waits twice as long.
     public var timeout: UInt64 = 10_000_000_000
     /// How long a checkpoint is kept for the next member that needs it, or for the next try; the same for received
     /// files.

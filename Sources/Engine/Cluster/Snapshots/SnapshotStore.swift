@@ -4,7 +4,8 @@ public import FileIO
 public import Raft
 public import SegmentedLog
 
-/// The files behind a state machine. The throwing methods block and are called one at a time.
+/// The files behind a state machine. The throwing methods block, and calls may overlap: snapshot tasks, the log writer
+/// and backups run on different threads.
 public protocol SnapshotStore: AnyObject, Sendable {
     /// The file system that holds the files.
     var fileSystem: any FileSystem { get }
@@ -22,8 +23,7 @@ public protocol SnapshotStore: AnyObject, Sendable {
     /// The most bytes of log kept for lagging members. A small state, which is quick to send, can lower it.
     var logRetainedBytesMax: UInt64 { get }
 
-    /// The first entry to keep, if the log is the state's data; nil if the log is trimmed by size. Any thread may read
-    /// it; it does not block.
+    /// The first entry to keep; nil if the log is trimmed by size. Any thread may read it; it does not block.
     var firstIndexKept: LogIndex? { get }
 
     /// Writes everything applied so far to files.
@@ -37,7 +37,8 @@ public protocol SnapshotStore: AnyObject, Sendable {
     func sending(_ isUnderWay: Bool)
 
     /// Validates every byte of the files in ``incomingFolder``, without changing them or the state.
-    /// - Throws: if the files can't replace the state. They are then removed, so that a retry does not reuse them.
+    /// - Throws: if the files can't be read or can't replace the state. Bad files are removed, so that a retry does not
+    ///   reuse them.
     func check(_ manifest: SnapshotManifest) throws(SnapshotFailure)
 
     /// Replaces the state with the checked files in ``incomingFolder`` and restarts `log` after the snapshot.
@@ -75,7 +76,7 @@ public struct SnapshotCheckpoint: Hashable, Sendable {
 
 /// An error of a snapshot task.
 public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
-    /// A sentence that names the file and the cause.
+    /// A sentence that gives the cause.
     public var description: String
     /// Creates a failure with a message.
     public init(_ description: String) { self.description = description }

@@ -1,4 +1,4 @@
-// Decodes untrusted bytes for every format of this module. It must never read outside its buffer.
+// Decodes untrusted bytes for the formats of this module. It must never read outside its buffer.
 
 /// A cursor over bytes that the caller keeps alive. A `read` past the end returns nil and does not move the cursor.
 struct BufferReader {
@@ -12,7 +12,7 @@ struct BufferReader {
 
     var remaining: Int { buffer.count - position }
 
-    @inline(__always)  // the memtable's insert loop reads each operation through these three
+    @inline(__always)  // the memtable's insert loop reads each operation through these methods
     mutating func read<Integer: FixedWidthInteger>(_ type: Integer.Type) -> Integer? {
         guard remaining >= MemoryLayout<Integer>.size else { return nil }
         let value = buffer.loadUnaligned(fromByteOffset: position, as: type)

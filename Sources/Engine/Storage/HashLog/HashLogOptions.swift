@@ -1,4 +1,4 @@
-// The options of the hash log. The benchmarks run with the defaults.
+// The options of the hash log.
 public import Memory
 
 /// The configuration of a ``HashLogStore``.
@@ -20,7 +20,7 @@ public struct HashLogOptions: Sendable, Hashable {
 
     /// The largest `fileBytes`. File offsets have 32 bits, and the last batch may exceed the limit.
     public static let fileBytesMax = 1 << 30
-    /// The largest encoded batch, in bytes. Added to a full file, it still fits into a 32-bit offset.
+    /// The largest encoded batch, in bytes.
     public static let batchBytesMax = 1 << 30
 
     /// Creates the default options.

@@ -1,6 +1,6 @@
 // The key directory of the hash log maps each key to the disk location of its newest version. It uses open addressing
-// with linear probing in raw memory. It rehashes incrementally, so that no write waits for a whole rehash. It stores
-// hashes, not keys: the caller compares the key on disk.
+// with linear probing in raw memory. It rehashes incrementally, a bounded step per operation. It stores hashes, not
+// keys: the caller compares the key on disk.
 internal import Memory
 
 /// Where a record is. 32 bytes, two to a cache line.

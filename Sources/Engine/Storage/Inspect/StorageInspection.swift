@@ -1,4 +1,4 @@
-// Offline inspection of stores for the tools. Nothing here may change a file.
+// Offline inspection of stores for the tools. Nothing here may change a file, except LOCK when it locks a folder.
 internal import CEngine
 public import FileIO
 
@@ -53,7 +53,7 @@ public enum StorageInspection {
         }
     }
 
-    /// Checks every store in `directory` and below it; logs are checked by `SegmentedLog`. The stores must not be open.
+    /// Checks the stores in `directory` and up to six levels below it, but no logs. The stores must not be open.
     /// - Complexity: O(bytes).
     public static func verify(_ directory: String, fileSystem: any FileSystem) throws(StorageError) -> [FileReport] {
         try verify(directory, fileSystem, depth: 0)

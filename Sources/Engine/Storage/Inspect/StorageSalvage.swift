@@ -1,5 +1,6 @@
-// A salvage never writes to the damaged folder, and it reports each part that it can't read. The result may lack
-// acknowledged writes, so a cluster node should rather start empty and catch up from its peers.
+// A salvage never writes to the damaged folder. It needs a readable manifest or checkpoint, and reports the data that
+// it can't read. The result may lack acknowledged writes, so a cluster node should rather start empty and catch up from
+// its peers.
 public import FileIO
 internal import SegmentedLog
 

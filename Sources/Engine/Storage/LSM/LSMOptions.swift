@@ -1,17 +1,17 @@
-// The options of the LSM store. The benchmarks run with the defaults.
+// The options of the LSM store.
 public import Memory
 
 /// The configuration of an ``LSMStore``.
 public struct LSMOptions: Sendable, Hashable {
     /// A memtable is sealed when a batch no longer fits into this many bytes.
     public var memtableBytes = 64 << 20
-    /// The total bytes for memtables, indexes, filters and cached blocks.
+    /// The budget in bytes for memtables, indexes, filters and cached blocks.
     ///
-    /// The block cache gets the remainder. Blocks that are being read may exceed the budget.
+    /// It limits only the block cache, which gets what the others leave. Blocks that are being read may exceed it.
     public var memoryBudgetBytes = 512 << 20
-    /// Keeps a hash index beside each memtable: point reads of what is in memory take one or two cache misses instead
-    /// of a search. Costs about 13 to 45 bytes for each key on top of ``memtableBytes``, and a fifth of the rate of
-    /// scattered puts.
+    /// Keeps a hash index beside each memtable, so that point reads need not search its skip list.
+    ///
+    /// Puts must update the index. Its 8-byte slots, at most 5/8 of them used, come on top of ``memtableBytes``.
     public var memtableHashIndex = false
     /// The number of unflushed sealed memtables at which ``LSMStore/needsBackpressure`` turns true.
     public var sealedMemtablesMax = 2
@@ -19,7 +19,7 @@ public struct LSMOptions: Sendable, Hashable {
     public var blockBytes = 4096
     /// The size above which a table's index is split into parts of `blockBytes`, read and cached like blocks.
     public var indexBytes = 128 << 10
-    /// The Bloom filter's bits per key. 10 bits give 1% false positives.
+    /// The Bloom filter's bits per key. 10 bits give about 1% false positives.
     public var bloomBitsPerKey = 10
     /// The compression of data blocks in new tables. Existing tables stay readable when it changes.
     public var compression = BlockCompression.none
@@ -37,8 +37,7 @@ public struct LSMOptions: Sendable, Hashable {
     public var level0Stop = 36
     /// The identifier of a new store and the seed of the skip lists' heights.
     ///
-    /// The same seed and writes give the same files. Give each production store a different seed, so that a block of
-    /// another store fails the checksum.
+    /// Give each production store a different seed, so that a block of another store fails the checksum.
     public var seed: UInt64 = 0x5354_5241_5441
 
     /// The smallest allowed `memtableBytes`.

@@ -22,7 +22,7 @@ extension LSMStore {
         return values
     }
 
-    /// Blocks per I/O batch: the queue depth of most devices, and half a megabyte of memory.
+    /// The most blocks in one I/O batch: half a megabyte at the default block size.
     private static var groupMax: Int { 128 }
 
     /// Prefetches each key's first candidate block into the cache. After a filter's false positive or a failed block

@@ -6,7 +6,7 @@ internal import Memory
 extension LSMStore {
     /// Opens or creates the store in `directory`.
     /// - Throws: ``StorageError/io(_:)`` with reason `locked` while another process has it open; corruption, missing
-    ///   files and unsupported versions as their own cases. Nothing is changed then.
+    ///   files and unsupported versions as their own cases. No table is changed or removed then.
     public static func open(
         directory: String, fileSystem: any FileSystem, options: LSMOptions
     ) throws(StorageError) -> LSMStore {

@@ -17,7 +17,7 @@ internal import Synchronization
 /// store read-only until it is reopened. So does a failed sync, even for lack of space.
 ///
 /// Locks, in the order in which they may be taken: maintenance, writer, superVersions and positions (both leaves).
-/// Point reads take none: see SuperVersions.
+/// Point reads take none of these, unless all 64 reader slots are in use: see SuperVersions.
 public final class LSMStore: KeyValueStore {
     let directory: String
     let fileSystem: any FileSystem

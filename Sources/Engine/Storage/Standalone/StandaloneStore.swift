@@ -96,8 +96,8 @@ public final class StandaloneStore: Sendable {
 
     /// Writes a batch; visible to readers and as durable as asked for on return.
     /// - Returns: the sequence of its first operation.
-    /// - Throws: after an error of the disk the store is read-only. An error that speaks of an unknown outcome means
-    ///   that the write may still happen.
+    /// - Throws: after an error of the disk the store is read-only, unless only reserving space failed. An error that
+    ///   speaks of an unknown outcome means that the write may still happen.
     @discardableResult
     public func write(_ batch: WriteBatch, durability: WriteDurability) throws(StorageError) -> UInt64 {
         guard batch.bytes.count <= Self.batchBytesMax else {

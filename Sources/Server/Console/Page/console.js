@@ -1,5 +1,5 @@
 // The console's behaviour: it reads the node's API into `state` and draws one view from it. Names and values come from
-// clients, so they enter the page as text nodes only, never as markup. Credentials never leave memory.
+// clients, so they enter the page as text nodes only, never as markup. Credentials are kept in memory only.
 const $ = selector => document.querySelector(selector);
 const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP'};
 const SAMPLES_MAX = 120, CHANGES_MAX = 50, ROWS_MAX = 200, SILENCE_MS_MAX = 6000, CALL_MS_MAX = 15000;
@@ -41,7 +41,7 @@ function size(bytes) {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
   return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
-// Makes control characters and direction marks visible: a key must not be able to look like another key.
+// Makes control characters and direction marks visible, so that they cannot disguise a key.
 const visible = text => text.replace(/[\p{Cc}\p{Cf}]/gu, found => `\\u{${found.codePointAt(0).toString(16)}}`);
 const bytesOf = (entry, field) => field in entry
   ? box('code', visible(entry[field])) : [badge('base64'), box('code', entry[field + 'Base64'])];

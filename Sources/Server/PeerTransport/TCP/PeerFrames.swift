@@ -16,8 +16,8 @@ enum PeerFrames {
     }
 }
 
-/// Splits a byte stream into frames. A frame over the limit ends the connection, because no peer sends one. Buffers
-/// only one unfinished frame, even if the stream never pauses, and copies each byte once.
+/// Splits a byte stream into frames, and throws at a frame over the limit. Buffers only one unfinished frame, even if
+/// the stream never pauses. A frame of up to `PeerLimits.frameReservedBytes` is copied once.
 struct PeerFrameCutter {
     /// The longest frame that is accepted. Raised when the sender has said who it is.
     var frameBytesMax: Int

@@ -1,6 +1,6 @@
 // The receiving side of the TCP transport. The handshake advertises its port, which the kernel chooses unless it is
-// configured. A connection's first frame identifies the caller and is checked like a handshake; a stranger is
-// disconnected and logged. The listener never answers. Where TLS is required, it reads no frame from a caller without
+// configured. A connection's first frame identifies the caller, whom `PeerDirectory` must admit; a stranger is
+// disconnected and logged. The listener sends no frames. Where TLS is required, it reads no frame from a caller without
 // a node certificate.
 import Base
 import Cluster

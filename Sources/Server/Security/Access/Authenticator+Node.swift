@@ -1,5 +1,5 @@
 // Makes a node's authenticator from its configuration. A node that was told to keep an audit log must never start with
-// a path that it can't write.
+// a path that it can't write, unless the reason is a full disk.
 import Cluster
 import Logging
 

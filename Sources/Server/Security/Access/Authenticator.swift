@@ -81,7 +81,7 @@ final class Authenticator: Sendable {
         }
     }
 
-    /// Identifies a caller. Credentials go before the connection's certificate. A failure is answered late.
+    /// Identifies a caller. Credentials go before the connection's certificate. Wrong ones are answered late.
     func authenticate(_ credentials: Credentials?, from origin: RequestOrigin) async throws(AccessRefusal) -> Caller {
         guard let credentials, mode != .off else { return try authenticate(from: origin) }
         guard let table = table() else { throw refuse(.usersUnknown, origin) }

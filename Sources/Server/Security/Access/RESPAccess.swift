@@ -1,5 +1,5 @@
 // Who a RESP connection belongs to, and which of its commands may run. Each command is screened once, in the order of
-// arrival. A stranger gets the same answer to everything but AUTH and QUIT. It lives on its connection's event loop.
+// arrival. A stranger can only sign in (AUTH, HELLO with AUTH) or QUIT. It lives on its connection's event loop.
 import AccessControl
 import Cluster
 import KeyValue

@@ -1,4 +1,4 @@
-// A file of lines that is rotated by size: `audit.log` becomes `audit.log.1`, and so on. Only its owner may read it. It
+// A file of lines that is rotated by size: `audit.log` becomes `audit.log.1`, and so on. A new file gets mode 0600. It
 // is opened for each batch, so another program may move it away at any time. Its calls block: only the audit log's
 // thread and the start of a node may make them.
 import Foundation

@@ -138,7 +138,8 @@ final class ConnectionGate: Sendable {
 // MARK: - For the gate's handlers
 
 extension ConnectionGate {
-    /// Counts a connection against the limits; false when there is no room. Peers always have room.
+    /// Counts a connection against the limits; false when there is no room. The peer listener is exempt, and so is a
+    /// gRPC connection whose node certificate is verified already.
     func admit(_ connection: AcceptedConnection) -> Bool {
         if connection.listener == .peers { return true }
         if connection.listener == .grpc, case .node = connection.certificate { return true }

@@ -15,7 +15,7 @@ struct ConnectionLimits: Hashable, Sendable {
     static let strangerStreamsMax = 4096
     /// Bytes that have arrived of unfinished gRPC messages, from all clients of a secured node.
     static let unfinishedBytesMax = 256 * 1024 * 1024
-    /// While answers wait for a client, it must read ``readerBytesMin`` in each such period.
+    /// On a node with certificates, a client whose write buffer is full must read ``readerBytesMin`` per period.
     static let readerPeriod = TimeAmount.seconds(30)
     static let readerBytesMin = 32 * 1024
     /// How long a client may take to send one request.

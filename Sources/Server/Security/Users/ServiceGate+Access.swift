@@ -1,4 +1,4 @@
-// The users of the cluster behind the gate. A node that is still forming or opening has no table, so it admits nobody.
+// The users of the cluster behind the gate. A node that is forming or opening has no table, so no user can sign in.
 import AccessControl
 
 extension ServiceGate: AccessService {

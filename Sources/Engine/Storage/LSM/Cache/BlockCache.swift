@@ -1,5 +1,5 @@
-// A set-associative cache of verified blocks with CLOCK eviction. A hit costs one compare-and-swap and takes no lock.
-// The cache must never free a block that is being read. Only pinned blocks may exceed its budget.
+// A set-associative cache of verified blocks with CLOCK eviction. A hit pins its block by compare-and-swap, without a
+// lock. The cache must never free a block that is being read. Inserts evict unpinned blocks to meet the budget.
 internal import Glibc
 internal import Memory
 internal import Synchronization

@@ -1,4 +1,4 @@
-// A running compaction. It merges its tables in bounded steps, so that a flush waits for at most one step. Until the
+// A running compaction. It merges its tables in bounded steps, so that maintenance can flush in between. Until the
 // whole result is published, recovery removes the outputs as garbage. Only the thread that holds the maintenance lock
 // may use it.
 internal import FileIO
@@ -24,7 +24,7 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
     /// Numbers of all files begun, finished or not.
     private(set) var files: [UInt64] = []
 
-    /// Input bytes of one step: some tens of milliseconds.
+    /// Bytes of keys and values that one step reads.
     static let stepBytes = 4 << 20
 
     init(_ plan: CompactionPlan, version: Version, snapshots: [UInt64], space: TableSpace) throws(StorageError) {

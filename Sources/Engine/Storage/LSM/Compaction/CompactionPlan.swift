@@ -54,7 +54,7 @@ struct CompactionPlan {
         var bestCost = Double.infinity
         for table in version.levels[level] {
             let below = version.levels[level + 1].overlapping([table]).reduce(0) { $0 + $1.metadata.fileSize }
-            // Deletes free space below, so tables full of them go first.
+            // Deletes free space below, so they lower a table's cost by up to half.
             let deletes = Double(table.metadata.deletes) / Double(max(table.metadata.entries, 1))
             let cost = Double(below) / Double(table.metadata.fileSize) * (1 - deletes / 2)
             if cost < bestCost {

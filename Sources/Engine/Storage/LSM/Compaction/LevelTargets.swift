@@ -1,5 +1,5 @@
 // How large each level should be, and by how much it is too large. Sizes follow from the deepest level upward ("dynamic
-// level bytes" of RocksDB), so that at most about a ninth of the space is old versions, however large the store is.
+// level bytes" of RocksDB), so that the targets above the deepest level add up to about a ninth of its own.
 
 struct LevelTargets {
     /// The level that level 0 is compacted into.

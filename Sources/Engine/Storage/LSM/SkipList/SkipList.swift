@@ -71,7 +71,7 @@ public struct SkipList: ~Copyable, @unchecked Sendable {
     /// Arena bytes left.
     public var freeBytes: Int { arena.freeBytes }
 
-    /// Bytes of an empty list.
+    /// An upper bound on the bytes of an empty list.
     public static let overheadBytes = 512
 
     /// Returns an upper bound on the arena bytes that one insert needs.

@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// A consistent view of an LSM store: it sees every batch applied before it was taken and no later one.
 ///
-/// It is released with its last reference. A long-lived snapshot costs only disk space.
+/// It is released with its last reference. Until then, the old versions that it sees stay in the tables.
 public final class Snapshot: Sendable {
     /// The newest sequence that it sees.
     public let sequence: UInt64

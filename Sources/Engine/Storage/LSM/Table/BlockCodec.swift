@@ -10,7 +10,7 @@ public enum BlockCompression: UInt8, Sendable, Hashable, CaseIterable {
     case none = 0
     /// LZ4: fast to compress and to decompress.
     case lz4 = 1
-    /// Zstandard: smaller than LZ4, at about a third of the speed.
+    /// Zstandard at level 3: usually smaller than LZ4, and slower.
     case zstd = 2
 
     /// The algorithm's name: `none`, `lz4` or `zstd`.

@@ -115,7 +115,7 @@ struct TableBuilder: ~Copyable {
         properties.blocks += 1
     }
 
-    /// Enters a block under the shortest key that is at least its last key and less than the next block's first.
+    /// Enters a block under a separator that is at least its last key and less than the next block's first.
     private mutating func addToIndex(_ handle: BlockHandle, before next: UnsafeRawBufferPointer?) {
         let last = [UInt8](lastKey.bytes)
         index.add(next.map { Self.separator(between: last, and: $0) } ?? last, handle)

@@ -19,7 +19,7 @@ struct Manifest {
     /// True once a seal could not be written: the next edit goes into a new manifest.
     private var lacksSeal = false
 
-    /// A record of this size would describe a million tables.
+    /// The largest payload of a record: 256 MiB.
     static let payloadBytesMax = 1 << 28
     /// A manifest of at most this size is not rewritten because of its size.
     private static let rewriteBytes: UInt64 = 1 << 20

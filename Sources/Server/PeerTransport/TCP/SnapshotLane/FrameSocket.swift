@@ -47,7 +47,7 @@ final class FrameSocket: Sendable {
         return socket
     }
 
-    /// A round trip up to this many microseconds means that the peer is on this machine or in the same rack.
+    /// A peer counts as nearby if its round trip takes at most this many microseconds.
     private static let nearRoundTripMax: UInt32 = 1_000
 
     /// Replaces BBR with CUBIC for a nearby peer. BBR's pacing sets a timer for every segment or two, and in a virtual
@@ -83,7 +83,7 @@ final class FrameSocket: Sendable {
 
     deinit { close(descriptor) }
 
-    /// Shuts the socket down, which wakes blocked calls here and at the peer. Every later call fails.
+    /// Shuts the socket down, which wakes blocked calls here and at the peer. Later writes fail.
     func end() {
         shutdown(descriptor, Int32(SHUT_RDWR))
     }

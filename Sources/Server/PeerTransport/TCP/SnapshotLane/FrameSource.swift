@@ -1,6 +1,6 @@
 // Splits the snapshot lane's stream into frames and reads each into its final buffer: file chunks into memory suited to
 // direct I/O, everything else into batches. It reads through a closure, not a socket. A claimed length isn't trusted:
-// memory grows only as bytes arrive.
+// beyond `PeerLimits.frameReservedBytes`, memory grows only as bytes arrive.
 import Cluster
 import NIOCore
 
