@@ -6,7 +6,7 @@ extension Suite {
     /// Senders that wait for one record each.
     private static let recordsInFlight = [64, 1024]
 
-    /// The partition limit for the topics after ingest. Only ingest measures more partitions.
+    /// The partition limit for the topics created after ingest. Ingest's topic, which two rows read, may have more.
     private static let partitionsMax = 6
 
     /// The number of rows after ingest.

@@ -61,7 +61,7 @@ struct MembershipReconciler {
     /// Schedules a check soon, because a group has a new target or is now led here.
     mutating func noteChange(now: UInt64) { nextLook = min(nextLook, now + Self.interval) }
 
-    /// Slows the checks down, because every group has reached its target.
+    /// Slows the checks down, because every group that this node leads has reached its target.
     mutating func noteSettled(now: UInt64) { nextLook = now + Self.settledInterval }
 
     /// Whether a group may let removed members go.

@@ -14,7 +14,7 @@ struct AccessClock: Sendable {
     var sleep: @Sendable (Duration) async -> Void = { try? await Task.sleep(for: $0) }
 }
 
-/// Finds out who calls. A node has one, which all its listeners share.
+/// Finds out who calls. A node has one, which its gRPC, HTTP and RESP listeners share.
 final class Authenticator: Sendable {
     /// Checks, limits and records nothing.
     static let off = Authenticator(AccessSettings())
