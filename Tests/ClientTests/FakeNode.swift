@@ -58,6 +58,11 @@ final class FakeCluster: Sendable {
         var onConsume: @Sendable (Int, inout State) throws -> Void = { _, _ in }
         /// Calls of any kind, for `script`.
         var calls = 0
+        /// Replaces the script while it is set. Use it for a fault that must outlast a deadline: the number of calls
+        /// that fit before a deadline depends on the machine.
+        var forcedStep: Step?
+        /// While it is true, requests to open a session wait.
+        var holdsNewSessions = false
     }
 
     enum Step: Sendable {
@@ -78,15 +83,17 @@ final class FakeCluster: Sendable {
     }
 
     /// Returns the scripted step of the next call without counting the call.
-    func hanging() -> Step { script(state.withLock { $0.calls } + 1) }
+    func hanging() -> Step { step(ofCall: state.withLock { $0.calls } + 1) }
 
     func step() -> Step {
-        script(
-            state.withLock { state in
+        step(
+            ofCall: state.withLock { state in
                 state.calls += 1
                 return state.calls
             })
     }
+
+    private func step(ofCall call: Int) -> Step { state.withLock { $0.forcedStep } ?? script(call) }
 
     /// Runs `body` while `count` nodes serve.
     static func with<Value: Sendable>(
@@ -183,6 +190,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
     func openSession(
         request: Strata_V1_OpenSessionRequest, context: ServerContext
     ) async throws -> Strata_V1_OpenSessionResponse {
+        while cluster.state.withLock({ $0.holdsNewSessions }) { try await Task.sleep(for: .milliseconds(1)) }
         // Long enough for every write of a test to come while the first session is being opened.
         try await Task.sleep(for: .milliseconds(50))
         let client = cluster.state.withLock { state in

@@ -97,14 +97,13 @@ import Testing
 
     /// A batch with an unknown outcome may have used its sequence number, so later batches get a new producer id.
     @Test func anUnknownFateIsSaidAndEndsTheProducersID() async throws {
-        try await FakeCluster.with(
-            nodes: 1, script: { $0 == 1 ? .honest : $0 < 1000 ? .failAfterwards(.errorRequestTimedOut) : .honest }
-        ) { cluster, addresses in
+        try await FakeCluster.with(nodes: 1) { cluster, addresses in
             let client = try client(addresses, milliseconds: 15_000)
             try await client.withProducer { producer in
                 try await producer.send(Self.value(0), to: "events")
+                cluster.state.withLock { $0.forcedStep = .failAfterwards(.errorRequestTimedOut) }
                 await expect(.unknown) { try await producer.send(Self.value(1), to: "events") }
-                cluster.state.withLock { $0.calls = 1000 }
+                cluster.state.withLock { $0.forcedStep = nil }
                 #expect(try await producer.send(Self.value(2), to: "events").offset == 2)
             }
             let stored = try cluster.state.withLock { $0.batches }.map {

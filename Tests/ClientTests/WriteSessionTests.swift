@@ -56,8 +56,10 @@ import Testing
             let client = try client(addresses)
             // Connect first, so that the request to open a session is sent promptly.
             _ = try await client.get([1])
+            cluster.state.withLock { $0.holdsNewSessions = true }
             let write = Task { try? await client.increment([1]) }
             while !client.sessions.isOpening { await Task.yield() }
+            cluster.state.withLock { $0.holdsNewSessions = false }
             await client.closeSessions(within: .seconds(20))
             await client.close()
             _ = await write.value
