@@ -98,6 +98,7 @@ final class FakeCluster: Sendable {
     /// Runs `body` while `count` nodes serve.
     static func with<Value: Sendable>(
         nodes count: Int, script: @escaping @Sendable (Int) -> Step = { _ in .honest },
+        services: [any RegistrableRPCService] = [],
         _ body: @Sendable (FakeCluster, [String]) async throws -> Value
     ) async throws -> Value {
         let cluster = FakeCluster(script: script)
@@ -105,7 +106,7 @@ final class FakeCluster: Sendable {
             GRPCServer(
                 transport: .http2NIOPosix(
                     address: .ipv4(host: "127.0.0.1", port: 0), transportSecurity: .plaintext),
-                services: [FakeBroker(cluster: cluster, index: index), FakeKeyValue(cluster: cluster)])
+                services: [FakeBroker(cluster: cluster, index: index), FakeKeyValue(cluster: cluster)] + services)
         }
         return try await withThrowingTaskGroup(of: Void.self) { group in
             let ended = Counter()
