@@ -208,6 +208,11 @@ final class Membership: Sendable {
                 default: return ownership.fail(error)
                 }
             }
+            switch start {
+            // Keep the offset that this read resolved. Resolving it again would skip the records committed in between.
+            case .latest, .timestamp: start = position.start
+            case .earliest, .offset: break
+            }
             partitionID = position.partitionID
             try? await Task.sleep(for: Self.retryPause)
         }
