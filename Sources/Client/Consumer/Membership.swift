@@ -44,6 +44,11 @@ final class Membership: Sendable {
     /// The time limit for one request: at most a third of the session, because heartbeats may wait for it.
     private var patience: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
 
+    /// Whether a request to the coordinator would fail in the same way again.
+    private static func isFinal(_ error: ClientError) -> Bool {
+        error.code == .closed || error.code == .invalid || error.isRefusal
+    }
+
     // MARK: heartbeats
 
     /// Keeps the membership until it is cancelled.
@@ -75,7 +80,7 @@ final class Membership: Sendable {
         do throws(ClientError) {
             answer = try await send(request)
         } catch {
-            if error.code == .closed || error.code == .invalid || error.isRefusal { ownership.fail(error) }
+            if Self.isFinal(error) { ownership.fail(error) }
             return Self.retryPause
         }
         guard !answer.response.hasError else { return refused(answer.response.error) }
@@ -170,9 +175,10 @@ final class Membership: Sendable {
                 }
                 break
             } catch {
-                if error.isRefusal { return ownership.fail(error) }
+                if Self.isFinal(error) { return ownership.fail(error) }
                 // Reading needs the offsets. Stop retrying once other members may have the partitions.
                 if ownership.isOver || Task.isCancelled { return }
+                try? await Task.sleep(for: Self.retryPause)
             }
         }
         for partition in partitions {
