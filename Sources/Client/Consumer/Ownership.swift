@@ -213,6 +213,7 @@ final class Ownership: Sendable {
             state.current = nil
             state.end = nil
             state.revocationEnd = nil
+            state.mustReport = false
             return slots
         }
         for slot in slots { slot.stop() }
