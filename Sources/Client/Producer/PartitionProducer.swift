@@ -48,6 +48,8 @@ public final class PartitionProducer: Sendable {
         /// The stream's writer, while it waits for batches. An empty array ends the stream.
         var feeder: CheckedContinuation<[Item], Never>?
         var senders: [CheckedContinuation<Void, Never>] = []
+        /// The number of senders that were given room and have not submitted their batch yet.
+        var reserved = 0
 
         var count: Int { queue.count + underWay.count }
         var isDone: Bool { isFinished && count == 0 }
@@ -70,6 +72,14 @@ public final class PartitionProducer: Sendable {
             let items = queue.prefix(count).map { begin($0, answerWithin: attempt) }
             queue.removeFirst(count)
             return items
+        }
+
+        /// Reserves the free room for the senders that have waited longest. The caller must resume them.
+        mutating func admitSenders(batchesMax: Int) -> [CheckedContinuation<Void, Never>] {
+            let admitted = Array(senders.prefix(max(batchesMax - count - reserved, 0)))
+            senders.removeFirst(admitted.count)
+            reserved += admitted.count
+            return admitted
         }
 
         mutating func putBack(_ item: Item) {
@@ -118,7 +128,7 @@ public final class PartitionProducer: Sendable {
         let item = Item(batch: Data(batch), isNumbered: false, deadline: deadline, answerDue: deadline) {
             completion(id, $0)
         }
-        if !submit(item) { throw Self.finished }
+        if !submit(item, isReserved: true) { throw Self.finished }
     }
 
     /// Sends one record batch and waits for its outcome.
@@ -130,17 +140,19 @@ public final class PartitionProducer: Sendable {
             let item = Item(batch: Data(batch), isNumbered: isNumbered, deadline: deadline, answerDue: deadline) {
                 continuation.resume(returning: $0)
             }
-            if !submit(item) { item.fail(Self.finished) }
+            if !submit(item, isReserved: false) { item.fail(Self.finished) }
         }
     }
 
     private static let finished = ClientError(.closed, "the producer is finished; make another one")
 
+    /// - Parameter isReserved: the batch uses the room that `roomForOne()` reserved.
     /// - Returns: false when the producer takes no more.
-    private func submit(_ item: Item) -> Bool {
+    private func submit(_ item: Item, isReserved: Bool) -> Bool {
         let (isTaken, feeder, item) = state.withLock { state -> (Bool, CheckedContinuation<[Item], Never>?, Item) in
             var item = item
             if state.isFinished { return (false, nil, item) }
+            if isReserved { state.reserved -= 1 }
             item.number = state.nextNumber
             state.nextNumber += 1
             guard let feeder = state.feeder else {
@@ -168,10 +180,15 @@ public final class PartitionProducer: Sendable {
         for sender in senders { sender.resume() }
     }
 
+    /// Waits until room for one batch is reserved, or the producer is finished.
     private func roomForOne() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let hasRoom = state.withLock { state in
-                if state.count < batchesMax || state.isFinished { return true }
+                if state.isFinished { return true }
+                if state.count + state.reserved < batchesMax {
+                    state.reserved += 1
+                    return true
+                }
                 state.senders.append(continuation)
                 return false
             }
@@ -210,9 +227,7 @@ public final class PartitionProducer: Sendable {
         let (dropped, senders) = state.withLock { state in
             let dropped = state.queue.filter(isOver)
             if !dropped.isEmpty { state.queue.removeAll(where: isOver) }
-            let senders = state.senders.prefix(dropped.count)
-            state.senders.removeFirst(senders.count)
-            return (dropped, senders)
+            return (dropped, state.admitSenders(batchesMax: batchesMax))
         }
         for item in dropped { item.fail(error(item)) }
         for sender in senders { sender.resume() }
@@ -385,11 +400,11 @@ extension PartitionProducer {
 
     /// Removes an answered batch and resumes the next waiting sender.
     private func take(_ number: UInt64) -> Item? {
-        let (item, sender) = state.withLock { state -> (Item?, CheckedContinuation<Void, Never>?) in
-            guard let item = state.underWay.removeValue(forKey: number) else { return (nil, nil) }
-            return (item, state.senders.isEmpty ? nil : state.senders.removeFirst())
+        let (item, senders) = state.withLock { state -> (Item?, [CheckedContinuation<Void, Never>]) in
+            guard let item = state.underWay.removeValue(forKey: number) else { return (nil, []) }
+            return (item, state.admitSenders(batchesMax: batchesMax))
         }
-        sender?.resume()
+        for sender in senders { sender.resume() }
         return item
     }
 
