@@ -53,6 +53,23 @@ import Testing
         try wait { status(on: holder)?.role == .leader }
     }
 
+    @Test func aRepairFitsTheMembersToTheShorterLog() throws {
+        cluster.world.run(for: Self.patience / 10)
+        let holder = try #require(cluster.nodes.first { status(on: $0) != nil })
+        let id = try #require(group(on: holder))
+        holder.stop()
+        // Trimming the log advances the stored membership in this way.
+        let members = MembershipFile(path: "data/node/raft/t-0@\(id.rawValue).members", fileSystem: holder.fileSystem)
+        let stored = try members.load()?.membership
+        try members.store(index: 1, membership: try #require(stored))
+        for name in try holder.fileSystem.list("data/t-0") where name.hasSuffix(".log") {
+            try holder.fileSystem.remove("data/t-0/\(name)")
+        }
+        _ = try GroupRepair.acceptLoss(of: "t-0", in: "data", fileSystem: holder.fileSystem)
+        try holder.start()
+        try wait { status(on: holder)?.role == .leader }
+    }
+
     @Test func aReplicaThatGotPeersLaterIsRebuilt() throws {
         let holder = try loseLog(replicas: 3)
         try wait { status(on: holder) != nil }

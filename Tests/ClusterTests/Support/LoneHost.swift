@@ -21,6 +21,7 @@ final class ScriptedMachine: StateMachine {
     var refused: Set<UInt8> = []
     /// Simulates a store that has fallen behind.
     var needsBackpressure = false
+    var snapshotStore: (any SnapshotStore)?
 
     func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         !slow.contains(entry.payload.first ?? 0)
@@ -58,6 +59,8 @@ final class LoneHost: HostEnvironment {
     private var applying: [ApplyTask] = []
     /// If true, apply tasks wait for `releaseApply()`.
     var holdsApply = false
+    /// Snapshot tasks run only if the test performs them.
+    private(set) var snapshotTasks: [SnapshotTask] = []
     /// Whether the peer is reachable. Called for each proposal to be forwarded.
     var reaches: () -> Bool = { true }
     private(set) var sent: [(lane: PeerLane, peer: NodeID, messages: [PeerMessage])] = []
@@ -72,9 +75,10 @@ final class LoneHost: HostEnvironment {
         ) { _, _ in }
     }
 
-    func add(_ id: GroupID, _ machine: any StateMachine) throws {
+    func add(_ id: GroupID, _ machine: any StateMachine, options: SegmentedLog.Options = .init()) throws {
         host.addGroup(
-            id, log: try SegmentedLog.open(directory: "data/log-\(id.rawValue)", fileSystem: fileSystem),
+            id,
+            log: try SegmentedLog.open(directory: "data/log-\(id.rawValue)", fileSystem: fileSystem, options: options),
             hardStateFile: try HardStateFile.open(path: "data/state-\(id.rawValue)", fileSystem: fileSystem),
             hardState: HardState(),
             history: MembershipHistory(base: (0, ClusterMembership(founders: members).initial)), machine: machine,
@@ -123,7 +127,7 @@ final class LoneHost: HostEnvironment {
         for task in tasks { inbox.post(.applied(task.perform()), lane: .control) }
     }
 
-    func submit(_ task: SnapshotTask) {}
+    func submit(_ task: SnapshotTask) { snapshotTasks.append(task) }
     func fetch(_ fetch: LogFetch) { inbox.post(.fetched(fetch.perform())) }
 
     func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
