@@ -39,8 +39,7 @@ extension ClusterHost {
         // A group with a store keeps the data twice: in the log and in the store's files.
         let byteCount = 2 * UInt64(frames.byteCount)
         if mayTakeFromReserve(byteCount, for: group) {
-            inbox.followerReserve.store(
-                inbox.followerReserve.load(ordering: .relaxed) - byteCount, ordering: .relaxed)
+            spendReserve(byteCount)
             refusedAppends[group.id] = nil
             return false
         }
@@ -59,6 +58,15 @@ extension ClusterHost {
                 $0 != member.id && peers.lastContact(of: $0) != nil && !peers.lackingRoom.contains($0)
             }
             return voters.contains(member.id) && others <= voters.count / 2
+        }
+    }
+
+    /// Counts the reserve down, to 0 at most. A disk check on another thread may lower it at any moment.
+    private func spendReserve(_ byteCount: UInt64) {
+        var (isSpent, reserve) = (false, inbox.followerReserve.load(ordering: .relaxed))
+        while !isSpent {
+            (isSpent, reserve) = inbox.followerReserve.compareExchange(
+                expected: reserve, desired: reserve - min(reserve, byteCount), ordering: .relaxed)
         }
     }
 
