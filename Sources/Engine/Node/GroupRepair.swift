@@ -50,6 +50,12 @@ public enum GroupRepair {
                 } else {
                     try SegmentedLog.open(directory: folder, fileSystem: fileSystem, floor: nil)
                 }
+            do throws(SegmentedLogError) {
+                try fitMembers(names.stem, in: directory, to: log, fileSystem)
+            } catch {
+                // Opening the replica rewrites a damaged membership file from the log, or reports it.
+                guard error.isDamage else { throw error }
+            }
             var report = try settle(names.stem, in: directory, on: log, fileSystem: fileSystem)
             if let kept { report.kept = [kept] }
             return report
