@@ -67,6 +67,11 @@ extension Group {
 
     /// A background task has ended.
     func finished(_ outcome: SnapshotOutcome) {
+        snapshots?.endTask()
+        handle(outcome)
+    }
+
+    private func handle(_ outcome: SnapshotOutcome) {
         let (now, leadership) = (context.now, leadership)
         noteSnapshotWork()
         var effects = SnapshotEffects()
@@ -105,7 +110,7 @@ extension Group {
     func resumeSnapshot() {
         guard let outcome = snapshots?.postponed else { return }
         snapshots?.postponed = nil
-        finished(outcome)
+        handle(outcome)
     }
 
     /// Abandons transfers with a lost peer. Received files stay for the next attempt.
@@ -124,7 +129,10 @@ extension Group {
             PeerCodec.encode(message, into: &writer)
             context.outbox.sendSnapshot(writer.bytes, to: peer)
         }
-        for task in effects.tasks { context.environment.submit(task) }
+        for task in effects.tasks {
+            snapshots?.beginTask()
+            context.environment.submit(task)
+        }
         for (peer, index) in effects.ended { step(.snapshotFinished(peer, index: index)) }
     }
 

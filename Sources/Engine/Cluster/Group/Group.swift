@@ -199,8 +199,8 @@ final class Group {
                 || !core.configurationEntries.isEmpty || core.hardState.isRecovering)
     }
 
-    /// Whether a log write or an apply task is running. Log reads and snapshot tasks don't count.
-    var isInUse: Bool { log.isWriting || applier.isWorking }
+    /// Whether a log write, an apply task or a snapshot task is running. Log reads don't count.
+    var isInUse: Bool { log.isWriting || applier.isWorking || snapshots?.hasTasks == true }
 
     /// True while the group sleeps, is not dirty, and has no queued proposal, pending write, read or apply waiter.
     var needsNoTicks: Bool {

@@ -98,7 +98,7 @@ extension ClusterHost {
     /// Closes a running or out-of-service group on this node permanently. Call it on the host's thread.
     ///
     /// Queued proposals fail with `refusal`, proposed ones as unknown, and reads as unavailable. `done` runs on the
-    /// host's thread once the group's log writes and apply task have finished.
+    /// host's thread once the group's log writes, apply task and snapshot tasks have finished.
     public func close(_ id: GroupID, refusal: RequestError, done: @escaping () -> Void) {
         endOutage(of: id)
         parked.take(of: id).fail(refusal)

@@ -131,7 +131,9 @@ extension ClusterHost {
         case .applied(let outcome):
             leaving.applied(outcome)
             with(outcome.group) { (group) throws(StateMachineFailure) in try group.applied(outcome) }
-        case .snapshot(let id, let outcome): group(id)?.finished(outcome)
+        case .snapshot(let id, let outcome):
+            leaving.finishedSnapshotTask(of: id)
+            group(id)?.finished(outcome)
         case .answer(let peer, let request, let result):
             outbox.add(ForwardedResult(request: request, result: result), to: peer)
         case .run(let body): body(self)

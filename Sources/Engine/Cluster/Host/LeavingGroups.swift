@@ -1,5 +1,5 @@
 // Removed groups whose files other threads still use. Code that opens, moves or deletes those files waits here until
-// the group's log writes and apply task have finished. Log reads and snapshot tasks are not tracked.
+// the group's log writes, apply task and snapshot tasks have finished. Log reads are not tracked.
 
 struct LeavingGroups {
     private struct Waiter {
@@ -35,6 +35,12 @@ struct LeavingGroups {
     /// Handles a storage receipt for a removed group.
     mutating func stored(_ receipt: StorageReceipt) {
         for group in groups where group.id == receipt.group { _ = group.log.complete(through: receipt.sequence) }
+        groups.removeAll { !$0.isInUse }
+    }
+
+    /// Handles the end of a snapshot task of a removed group.
+    mutating func finishedSnapshotTask(of id: GroupID) {
+        for group in groups where group.id == id { group.snapshots?.endTask() }
         groups.removeAll { !$0.isInUse }
     }
 

@@ -10,6 +10,8 @@ struct GroupSnapshots {
     var postponed: SnapshotOutcome?
     /// The applied index at which there was nothing to trim. Ticks skip a sleeping group that is still at this index.
     var idleAt: LogIndex?
+    /// Submitted tasks whose outcome has not arrived.
+    private var taskCount = 0
 
     /// - Parameter seed: differs between starts of a node.
     init(source: SnapshotSource, seed: UInt64) {
@@ -24,4 +26,11 @@ struct GroupSnapshots {
 
     /// No transfer is under way, and no files wait to be removed.
     var isIdle: Bool { sender.isIdle && receiver.isIdle && !trimmer.isTrimming && postponed == nil }
+
+    /// Whether a task is queued or running. A task can outlast its transfer.
+    var hasTasks: Bool { taskCount > 0 }
+
+    mutating func beginTask() { taskCount += 1 }
+
+    mutating func endTask() { if hasTasks { taskCount -= 1 } }
 }
