@@ -106,7 +106,7 @@ public final class NodeStateHash: StateHashService {
     ) {
         let (store, controller) = (store, controller)
         inbox.post(
-            .run { [self] host in
+            .ask(orFail: completion) { [self] host in
                 let log = host.log(of: id)
                 host.atApplied(index, of: id) { [self] result in
                     switch result {

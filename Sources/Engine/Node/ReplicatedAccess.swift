@@ -54,7 +54,7 @@ public final class ReplicatedAccess: AccessService {
             completion(.success(()))
         }
         if controller.access.version >= index { return finish(.success(index)) }
-        inbox.post(.run { host in host.atApplied(index, of: .controller, finish) }, lane: .control)
+        inbox.post(.ask(orFail: finish) { host in host.atApplied(index, of: .controller, finish) }, lane: .control)
     }
 }
 

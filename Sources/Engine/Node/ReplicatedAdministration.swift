@@ -68,6 +68,6 @@ public final class ReplicatedAdministration: ClusterAdministration {
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ question: @escaping @Sendable (ClusterHost) -> Value
     ) {
-        inbox.post(.run { host in completion(.success(question(host))) }, lane: .control)
+        inbox.post(.ask(orFail: completion) { host in completion(.success(question(host))) }, lane: .control)
     }
 }

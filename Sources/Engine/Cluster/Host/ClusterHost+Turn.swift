@@ -136,7 +136,7 @@ extension ClusterHost {
             group(id)?.finished(outcome)
         case .answer(let peer, let request, let result):
             outbox.add(ForwardedResult(request: request, result: result), to: peer)
-        case .run(let body): body(self)
+        case .run(let body), .request(_, let body): body(self)
         }
     }
 

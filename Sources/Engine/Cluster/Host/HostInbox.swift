@@ -28,7 +28,9 @@ public enum HostEvent: Sendable {
     case snapshot(GroupID, SnapshotOutcome)
     /// The answer to a proposal that `to` forwarded to this node.
     case answer(to: NodeID, request: UInt64, result: Result<UInt64, RequestError>)
-    /// Anything else that must run on the host's thread.
+    /// Runs `body` on the host's thread for a caller that waits. A closed host calls `refused` instead, on any thread.
+    case request(refused: @Sendable (RequestError) -> Void, body: @Sendable (ClusterHost) -> Void)
+    /// Anything else that must run on the host's thread. A closed host drops it.
     case run(@Sendable (ClusterHost) -> Void)
 }
 
@@ -38,11 +40,20 @@ extension HostEvent {
         .received(from: peer, ReceivedMessages(decoding: messages))
     }
 
-    /// Fails the event if it is a proposal or a read.
+    /// Runs `body` on the host's thread, or fails `completion` if the host is closed.
+    public static func ask<Value>(
+        orFail completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ body: @escaping @Sendable (ClusterHost) -> Void
+    ) -> HostEvent {
+        .request(refused: { completion(.failure($0)) }, body: body)
+    }
+
+    /// Fails the event if it is a proposal, a read or a request.
     func refuse(_ error: RequestError) {
         switch self {
         case .propose(_, let proposal): proposal.answer(.failure(error))
         case .read(_, let request): request.completion(.failure(error))
+        case .request(let refused, _): refused(error)
         default: break
         }
     }
@@ -133,8 +144,8 @@ public final class HostInbox: Sendable {
         self.wake = wake
     }
 
-    /// Queues an event. Proposals and reads fail at once if the host is closed; proposals also fail if too many are
-    /// waiting.
+    /// Queues an event. Proposals, reads and requests fail at once if the host is closed; proposals also fail if too
+    /// many are waiting.
     public func post(_ event: HostEvent, lane: PeerLane = .bulk) {
         var event = event
         if case .propose(let group, let proposal) = event {
@@ -213,7 +224,7 @@ public final class HostInbox: Sendable {
         }
     }
 
-    /// Fails all queued and future proposals and reads, and drops other events.
+    /// Fails all queued and future proposals, reads and requests, and drops other events.
     func close() {
         let left = content.withLock { content in
             content.closed = true

@@ -27,7 +27,7 @@ public final class NodeBackup: BackupService {
         let read = ReadRequest { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             inbox.post(
-                .run { [self] host in
+                .ask(orFail: completion) { [self] host in
                     guard let log = host.log(of: id), let store = host.snapshotStore(of: id) else {
                         return completion(.failure(.unavailable("\(id) is not on this node")))
                     }
@@ -49,8 +49,9 @@ public final class NodeBackup: BackupService {
         } catch {
             return completion(.failure(.unavailable("\(id) can't be copied: \(error)")))
         }
+        // If the host is closed, the node's next start removes the checkpoint.
         inbox.post(
-            .run { [blocking] host in
+            .ask(orFail: completion) { [blocking] host in
                 host.atApplied(nil, of: id) { result in
                     if case .failure = result, let folder = checkpoint?.folder {
                         // If this fails, the node's next start removes the folder.
