@@ -1,5 +1,6 @@
 // The client over real connections: it finds leaders, retries requests that had no effect, and reports unknown
 // outcomes.
+import Foundation
 import GRPCCore
 import Records
 import StrataProtocol
@@ -53,6 +54,22 @@ import Testing
             #expect(second.baseOffset == 1)
             #expect(cluster.state.withLock { $0.calls } == 2, "the leader is remembered")
             await client.close()
+        }
+    }
+
+    @Test(arguments: [
+        OutgoingRecord(value: [1], timestampMilliseconds: 0),
+        OutgoingRecord(value: [1], headers: [.init("none", nil), .init("empty", "")], timestampMilliseconds: 5),
+    ])
+    func produceKeepsNilHeaderValuesAndTheTimeZero(record: OutgoingRecord) async throws {
+        try await FakeCluster.with(nodes: 1) { cluster, addresses in
+            let client = try client(addresses)
+            _ = try await client.produce(topic: "events", partition: 0, records: [record])
+            await client.close()
+            let batches = cluster.state.withLock { $0.batches }
+            let stored = try batches.flatMap { try RecordBatchView(validating: Array($0)).records() }
+            #expect(stored.first?.timestamp == record.timestampMilliseconds)
+            #expect(stored.first?.headers.map(\.value) == record.headers.map(\.value))
         }
     }
 

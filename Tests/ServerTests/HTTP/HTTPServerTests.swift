@@ -5,6 +5,7 @@ import Foundation
 import KeyValue
 import Logging
 import NIOPosix
+import Raft
 import ServiceLifecycle
 import Synchronization
 import Telemetry
@@ -18,10 +19,33 @@ import Testing
         var body: String
     }
 
+    /// Answers everything with 503, so that a test sees whether a request got this far.
+    private final class BusyCluster: ClusterAdministration, ClusterApplicants, ClusterReports {
+        var applicants: [Member] { [] }
+
+        func reports(from members: [Member]) async -> [NodeID: MemberReport] { [:] }
+
+        func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
+            completion(.failure(.unavailable("busy")))
+        }
+
+        func change(
+            _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+        ) {
+            completion(.failure(.unavailable("busy")))
+        }
+
+        func transfer(
+            group: GroupID?, to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
+        ) {
+            completion(.failure(.unavailable("busy")))
+        }
+    }
+
     /// Runs a test against a listener of its own.
     private func withServer(
         _ store: FakeStore = FakeStore(), node: FakeNode = FakeNode(), requests: RequestMetrics = RequestMetrics(),
-        _ body: (Int) async throws -> Void
+        cluster: BusyCluster? = nil, _ body: (Int) async throws -> Void
     ) async throws {
         var logger = Logger(label: "test")
         logger.logLevel = .critical
@@ -29,7 +53,7 @@ import Testing
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
             address: ListenAddress(host: "127.0.0.1", port: 0), store: store, node: node, hashes: FakeHashes(),
-            pending: PendingRequests(group: group), group: group, logger: logger, requests: requests,
+            cluster: cluster, pending: PendingRequests(group: group), group: group, logger: logger, requests: requests,
             metrics: { "strata_up 1\n" },
             onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))
@@ -284,6 +308,53 @@ import Testing
             let wrong = try await ask(port, "POST", "/set", #"{"key":"a","value":"b","client":"x","sequence":3}"#)
             #expect(wrong.body.contains("must be a number"))
         }
+    }
+
+    @Test(arguments: ["/increment?key=n", "/delete?key=n", "/put?key=n&val=1"])
+    func aSessionInTheBodyGoesWithAKeyInTheQuery(path: String) async throws {
+        let store = FakeStore()
+        try await withServer(store) { port in
+            _ = try await ask(port, "POST", path, #"{"client":77,"sequence":1}"#)
+            _ = try await ask(port, "POST", path + "&acknowledged=1", #"{"client":77,"sequence":2}"#)
+        }
+        let sent = store.sequences.map { [$0.client, $0.sequence, $0.acknowledged] }
+        #expect(sent == [[77, 1, 0], [77, 2, 1]])
+    }
+
+    @Test(arguments: [
+        ("POST", "/increment?key=n", #"{"by":5}"#, 200, #""value":5"#),
+        ("POST", "/increment?by=2", #"{"key":"n","by":5}"#, 400, "'by' appears twice"),
+        ("POST", "/delete?key=a", #"{"key":"b"}"#, 400, "'key' appears twice"),
+        ("POST", "/delete?key=a", #"{"keyBase64":"Yg=="}"#, 400, "not both"),
+        ("POST", "/get?key=a", #"{"consistency":"fresh"}"#, 400, "not a consistency level"),
+        ("PUT", "/put?key=a&val=b", #"{"ttl":5}"#, 400, "'ttl' is not known"),
+        ("POST", "/session", #"{"ttl":5}"#, 400, "'ttl' is not known"),
+        ("POST", "/session", "{}", 200, "77"),
+        ("DELETE", "/session?client=77", #"{"client":78}"#, 400, "'client' is not known"),
+        ("POST", "/cluster/transfer?group=keyvalue", #"{"to":"node2"}"#, 400, "no query"),
+        ("POST", "/cluster/members?role=learner", #"{"name":"node4"}"#, 400, "no query"),
+        ("DELETE", "/cluster/members/node2?dryRun=1", "", 400, "no query"),
+        ("DELETE", "/cluster/members/node2", #"{"dryRun":1}"#, 400, "'dryRun' is not known"),
+        ("DELETE", "/cluster/members/node2", "", 503, "busy"),
+    ])
+    func inputIsUsedOrRefused(_ method: String, _ path: String, _ body: String, _ status: Int, _ words: String)
+        async throws
+    {
+        try await withServer(cluster: BusyCluster()) { port in
+            let answer = try await ask(port, method, path, body)
+            #expect(answer.status == status && answer.body.contains(words), "\(answer)")
+        }
+    }
+
+    @Test func aMissingResourceIsCountedAsRejected() async throws {
+        let requests = RequestMetrics()
+        try await withServer(requests: requests) { port in
+            let answer = try await ask(port, "GET", "/cluster")
+            #expect(answer.status == 404)
+        }
+        var text = PrometheusText()
+        requests.write(to: &text)
+        #expect(text.text.contains(#"strata_requests_total{api="Admin",protocol="http",outcome="rejected"} 1"#))
     }
 
     @Test func hashes() async throws {
