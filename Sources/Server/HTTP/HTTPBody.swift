@@ -32,13 +32,21 @@ struct HTTPBody {
     private let example: String
 
     /// Reads the body of a request.
-    /// - Parameter known: the fields that the route knows.
+    /// - Parameters:
+    ///   - known: the fields that the route knows.
+    ///   - query: the parameters that the route has read; no field may repeat one. If nil, any query is refused.
+    ///   - isOptional: whether an empty body counts as `{}`.
     init(
-        of request: Request, _ context: HTTPRequestContext, known: [String], example: String
+        of request: Request, _ context: HTTPRequestContext, known: [String], example: String,
+        beside query: QueryParameters? = nil, isOptional: Bool = false
     ) async throws {
+        if query == nil, request.uri.query?.isEmpty == false {
+            throw HTTPProblem.badRequest("this request takes no query; leave it out and send \(example)")
+        }
         let body = try await Self.bytes(of: request, context)
         context.caller.count(bytes: body.readableBytes)
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
+            if isOptional, bytes.isEmpty { return .success(.object([])) }
             do throws(JSONFailure) {
                 return .success(try JSONReader.read(bytes, valuesMax: Self.valuesMax))
             } catch {
@@ -56,6 +64,17 @@ struct HTTPBody {
             throw HTTPProblem.badRequest(
                 "the field '\(unknown.name)' is not known here; \(NearestName.hint(unknown.name, in: known))")
         }
+        if let name = query?.names.first(where: { value($0) != nil }) {
+            throw HTTPProblem.badRequest("'\(name)' appears twice, in the query and in the body; give it once")
+        }
+    }
+
+    /// Refuses a body with fields, and a query unless the route has read it. Check permissions again afterwards: they
+    /// may have been revoked while the body arrived.
+    static func refuseInput(
+        of request: Request, _ context: HTTPRequestContext, beside query: QueryParameters? = nil
+    ) async throws {
+        _ = try await HTTPBody(of: request, context, known: [], example: "no body", beside: query, isOptional: true)
     }
 
     private static func bytes(of request: Request, _ context: HTTPRequestContext) async throws -> ByteBuffer {
@@ -138,12 +157,6 @@ struct HTTPBody {
             return bytes
         case (nil, nil): return nil
         }
-    }
-
-    func session() throws(HTTPProblem) -> WriteSequence? {
-        try SessionFields(
-            client: number("client"), sequence: number("sequence"), acknowledged: number("acknowledged")
-        ).checked()
     }
 }
 

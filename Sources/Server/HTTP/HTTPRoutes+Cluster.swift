@@ -53,7 +53,9 @@ extension HTTPRoutes {
         }
     }
 
-    func removeMember(_ context: HTTPRequestContext) async throws -> Response {
+    func removeMember(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        try await HTTPBody.refuseInput(of: request, context)
+        try context.caller.require(.manage, .cluster)
         let name = try context.parameters.require("name")
         return try await context.caller.audited("member.remove", "node:" + name) {
             try await change(.remove(name: name), try administration())

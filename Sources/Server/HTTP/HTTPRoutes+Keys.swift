@@ -27,30 +27,40 @@ extension HTTPRoutes {
         }
     }
 
-    private func key(in body: HTTPBody) throws(HTTPProblem) -> [UInt8] {
-        guard let key = try body.bytes("key") else { throw body.missing("key") }
-        return key
+    /// Reads the body, and the key from the query or the body. The body is optional if the query has the key.
+    private func keyAndBody(
+        of request: Request, _ context: HTTPRequestContext, beside parameters: QueryParameters, known: [String],
+        example: String = #"{"key":"name"}"#
+    ) async throws -> (key: [UInt8], body: HTTPBody) {
+        let queryKey = try key(in: parameters)
+        let body = try await HTTPBody(
+            of: request, context, known: known, example: example, beside: parameters, isOptional: queryKey != nil)
+        switch (queryKey, try body.bytes("key")) {
+        case (_?, _?): throw HTTPProblem.badRequest("give 'key' or 'keyBase64', not both")
+        case (let key?, nil), (nil, let key?): return (key, body)
+        case (nil, nil): throw body.missing("key")
+        }
     }
 
     func get(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let parameters = try query(request, known: Self.keyNames + ["consistency", "maxStaleness"])
+        let known = Self.keyNames + ["consistency", "maxStaleness"]
+        let parameters = try query(request, known: known)
         var consistency = word("consistency", in: parameters)
         var staleness = word("maxStaleness", in: parameters)
-        var key = try key(in: parameters)
-        if key == nil {
-            guard request.method == .post else {
-                throw HTTPProblem.badRequest(
-                    "the parameter 'key' is missing; write /get?key=name, or send {\"key\":\"name\"} by POST")
-            }
-            let body = try await HTTPBody(
-                of: request, context, known: Self.keyNames + ["consistency", "maxStaleness"],
-                example: #"{"key":"name"}"#)
-            key = try self.key(in: body)
+        let key: [UInt8]
+        if request.method == .post {
+            let body: HTTPBody
+            (key, body) = try await keyAndBody(of: request, context, beside: parameters, known: known)
             consistency = try body.word("consistency") ?? consistency
             staleness = try body.number("maxStaleness", UInt32.self).map(String.init) ?? staleness
+        } else if let queryKey = try self.key(in: parameters) {
+            key = queryKey
+        } else {
+            throw HTTPProblem.badRequest(
+                "the parameter 'key' is missing; write /get?key=name, or send {\"key\":\"name\"} by POST")
         }
-        try context.caller.require(.read, .key(key ?? []))
-        return try await get(key ?? [], try Self.consistency(consistency, staleness))
+        try context.caller.require(.read, .key(key))
+        return try await get(key, try Self.consistency(consistency, staleness))
     }
 
     private static func consistency(_ word: String?, _ staleness: String?) throws(HTTPProblem) -> ReadConsistency {
@@ -79,13 +89,13 @@ extension HTTPRoutes {
     }
 
     func set(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        _ = try query(request, known: [])
-        let body = try await HTTPBody(
-            of: request, context, known: Self.keyNames + ["value", "valueBase64"] + Self.sessionNames,
+        let parameters = try query(request, known: [])
+        let (key, body) = try await keyAndBody(
+            of: request, context, beside: parameters,
+            known: Self.keyNames + ["value", "valueBase64"] + Self.sessionNames,
             example: #"{"key":"name","value":"x"}"#)
-        let key = try key(in: body)
         guard let value = try body.bytes("value") else { throw body.missing("value") }
-        return try await write(.put(key: key, value: value), try body.session(), context.caller)
+        return try await write(.put(key: key, value: value), try session(parameters, body), context.caller)
     }
 
     func put(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -97,22 +107,22 @@ extension HTTPRoutes {
         guard let value = parameters.first("val") else {
             throw HTTPProblem.badRequest("the parameter 'val' is missing; \(example)")
         }
-        return try await write(.put(key: key, value: value), try session(parameters), context.caller)
+        let body = try await HTTPBody(
+            of: request, context, known: Self.sessionNames, example: #"no body, or {"client":17,"sequence":1}"#,
+            beside: parameters, isOptional: true)
+        return try await write(.put(key: key, value: value), try session(parameters, body), context.caller)
     }
 
     func delete(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let parameters = try query(request, known: Self.keyNames + Self.sessionNames)
-        if let key = try key(in: parameters) {
-            return try await write(.delete(key: key), try session(parameters), context.caller)
-        }
-        let body = try await HTTPBody(
-            of: request, context, known: Self.keyNames + Self.sessionNames, example: #"{"key":"name"}"#)
-        return try await write(
-            .delete(key: try key(in: body)), try body.session() ?? session(parameters), context.caller)
+        let known = Self.keyNames + Self.sessionNames
+        let parameters = try query(request, known: known)
+        let (key, body) = try await keyAndBody(of: request, context, beside: parameters, known: known)
+        return try await write(.delete(key: key), try session(parameters, body), context.caller)
     }
 
     func increment(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let parameters = try query(request, known: Self.keyNames + ["by"] + Self.sessionNames)
+        let known = Self.keyNames + ["by"] + Self.sessionNames
+        let parameters = try query(request, known: known)
         var by: Int64 = 1
         if let text = word("by", in: parameters) {
             guard let number = Int64(text) else {
@@ -120,15 +130,10 @@ extension HTTPRoutes {
             }
             by = number
         }
-        guard let key = try key(in: parameters) else {
-            let body = try await HTTPBody(
-                of: request, context, known: Self.keyNames + ["by"] + Self.sessionNames,
-                example: #"{"key":"visits","by":1}"#)
-            return try await increment(
-                try self.key(in: body), by: try body.number("by", Int64.self) ?? by,
-                try body.session() ?? session(parameters), context.caller)
-        }
-        return try await increment(key, by: by, try session(parameters), context.caller)
+        let (key, body) = try await keyAndBody(
+            of: request, context, beside: parameters, known: known, example: #"{"key":"visits","by":1}"#)
+        by = try body.number("by", Int64.self) ?? by
+        return try await increment(key, by: by, try session(parameters, body), context.caller)
     }
 
     private func increment(_ key: [UInt8], by: Int64, _ session: WriteSequence?, _ caller: Caller) async throws

@@ -4,9 +4,10 @@
 //   DELETE     /session    ?client=N              {"success":true}
 //   PUT, POST  /increment  ?key=K[&by=N]          {"success":true,"value":N}
 //
-// A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`). Give them where the
-// key is, in the query or in the body. A retry with the same `client` and `sequence` is not applied again, and gets the
-// first answer while the session remembers it. See Docs/Sessions.md.
+// A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`). Give each in the
+// query or in the body. A retry with the same `client` and `sequence` is not applied again, and gets the first answer
+// while the session remembers it. See Docs/Sessions.md.
+import AccessControl
 import Cluster
 import Hummingbird
 import KeyValue
@@ -28,15 +29,19 @@ struct SessionFields {
 }
 
 extension HTTPRoutes {
-    func session(_ parameters: QueryParameters) throws(HTTPProblem) -> WriteSequence? {
-        try SessionFields(
-            client: try number("client", in: parameters), sequence: try number("sequence", in: parameters),
-            acknowledged: try number("acknowledged", in: parameters)
+    func session(_ parameters: QueryParameters, _ body: HTTPBody) throws(HTTPProblem) -> WriteSequence? {
+        func field(_ name: String) throws(HTTPProblem) -> UInt64? {
+            if let number = try number(name, in: parameters) { return number }
+            return try body.number(name)
+        }
+        return try SessionFields(
+            client: field("client"), sequence: field("sequence"), acknowledged: field("acknowledged")
         ).checked()
     }
 
     func openSession(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        _ = try query(request, known: [])
+        try await HTTPBody.refuseInput(of: request, context)
+        try context.caller.require(.write, some: .key)
         let owner = context.caller.sessionOwner
         let client = try await pending.run(.write) { store.openSession(of: owner, completion: $0) }.get()
         var body = JSONText()
@@ -46,9 +51,12 @@ extension HTTPRoutes {
     }
 
     func closeSession(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        guard let client = try number("client", in: try query(request, known: ["client"])) else {
+        let parameters = try query(request, known: ["client"])
+        guard let client = try number("client", in: parameters) else {
             throw HTTPProblem.badRequest("the parameter 'client' is missing; write /session?client=17")
         }
+        try await HTTPBody.refuseInput(of: request, context, beside: parameters)
+        try context.caller.require(.write, some: .key)
         if let failure = context.caller.failure(usingSession: client) { throw failure }
         _ = try await pending.run(.write) { store.closeSession(client, completion: $0) }.get()
         var body = JSONText()

@@ -37,9 +37,7 @@ extension HTTPRoutes {
             [([.get, .head], .administrator, { request, _ in try await stateHash(request) })])
         table.add("/cluster", operations.admin, [([.get, .head], monitor, { _, _ in try await overview() })])
         table.add("/cluster/members", operations.admin, [([.post], manager, declareMember)])
-        table.add(
-            "/cluster/members/{name}", operations.admin,
-            [([.delete], manager, { _, context in try await removeMember(context) })])
+        table.add("/cluster/members/{name}", operations.admin, [([.delete], manager, removeMember)])
         table.add("/cluster/transfer", operations.admin, [([.post], manager, transferLeadership)])
         more(table)
         return table.responder()

@@ -13,7 +13,7 @@
 //
 // These paths allow HEAD wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of
 // keys and values. A route must never report success before the store does. A route that reads its query or its body
-// refuses unknown names there.
+// refuses unknown names there. A route that changes something checks both.
 import Cluster
 import Foundation
 import HTTPTypes

@@ -75,7 +75,7 @@ import Testing
     @Test(arguments: [
         ("POST /set", "Connection: close\r\n", "413"), ("POST /set", "", "413"),
         ("POST /nowhere", "Connection: close\r\n", "404"), ("PUT /set", "", "405"),
-        ("POST /get?key=missing", "", "404"),
+        ("GET /get?key=missing", "", "404"), ("POST /get?key=missing", "", "413"),
     ])
     func anEarlyAnswerArrivesThoughTheClientStillSends26MB(line: String, fields: String, status: String) async throws {
         try await withServer { port in

@@ -104,7 +104,8 @@ struct UserRoutes: Sendable {
     }
 
     private func removeUser(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await manage(.removeUser(name: part("name", context)), context)
+        try await HTTPBody.refuseInput(of: request, context)
+        return try await manage(.removeUser(name: part("name", context)), context)
     }
 
     private func addToken(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -126,7 +127,8 @@ struct UserRoutes: Sendable {
     }
 
     private func revokeToken(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await manage(.revokeToken(user: part("name", context), id: part("id", context)), context)
+        try await HTTPBody.refuseInput(of: request, context)
+        return try await manage(.revokeToken(user: part("name", context), id: part("id", context)), context)
     }
 
     private func setRole(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -143,7 +145,8 @@ struct UserRoutes: Sendable {
     }
 
     private func removeRole(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await manage(.removeRole(name: part("name", context)), context)
+        try await HTTPBody.refuseInput(of: request, context)
+        return try await manage(.removeRole(name: part("name", context)), context)
     }
 
     // MARK: Their steps
