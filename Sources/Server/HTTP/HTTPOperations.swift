@@ -33,8 +33,10 @@ extension OperationMetrics {
         let span = startSpan(below: tracer?.caller(request.headers, HTTPTraceExtractor()))
         do {
             let response = if let span { try await span.around(answer) } else { try await answer() }
-            record(since: begun, RequestOutcome(response.status.code))
-            span?.end(RequestOutcome(response.status.code))
+            // Only the read of a missing key returns a 404, and it is a success. Every other 404 is thrown.
+            let outcome = response.status == .notFound ? .ok : RequestOutcome(response.status.code)
+            record(since: begun, outcome)
+            span?.end(outcome)
             // Anybody can claim a length in a GET or a HEAD of a public route, which reads no body.
             let isCounted = request.method != .get && request.method != .head
             let received = isCounted ? request.headers[.contentLength].flatMap { Int($0) } ?? 0 : 0
@@ -50,11 +52,11 @@ extension OperationMetrics {
 }
 
 extension RequestOutcome {
-    /// Classifies an HTTP status. Every 404 counts as success, because it is the answer for a missing key.
+    /// Classifies an HTTP status.
     init(_ status: Int) {
         self =
             switch status {
-            case ..<400, 404: .ok
+            case ..<400: .ok
             case 503: .unavailable
             case 500...: .failed
             default: .rejected
