@@ -78,11 +78,7 @@ public final class Producer: Sendable {
         _ record: OutgoingRecord, to topic: String, partition: UInt32? = nil
     ) async throws(ClientError) -> PendingReceipt {
         let bytes = try byteCount(of: record)
-        let timestamp = record.timestampMilliseconds ?? Self.now
-        guard (0...Self.timestampMax).contains(timestamp) else {
-            throw ClientError(
-                .invalid, "a record has the time \(timestamp); give milliseconds since 1970, or nil for now")
-        }
+        let timestamp = try Self.timestamp(of: record)
         // An async call or a contended lock costs as much as the rest of this function. The common path makes no async
         // call and locks `state` once.
         var way = way(topic, partition, record, bytes)
@@ -97,6 +93,16 @@ public final class Producer: Sendable {
             throw Self.finished
         }
         return receipt
+    }
+
+    /// Returns the record's time, or the current time if it has none. Throws if it is out of range.
+    static func timestamp(of record: OutgoingRecord) throws(ClientError) -> Int64 {
+        let timestamp = record.timestampMilliseconds ?? Self.now
+        guard (0...Self.timestampMax).contains(timestamp) else {
+            throw ClientError(
+                .invalid, "a record has the time \(timestamp); give milliseconds since 1970, or nil for now")
+        }
+        return timestamp
     }
 
     private static let finished = ClientError(.closed, "the producer is finished; make another one")
