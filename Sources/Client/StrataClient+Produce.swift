@@ -1,6 +1,7 @@
 // Writing records: one request, one answer. For many, see Producer.
 internal import Foundation
 internal import GRPCCore
+internal import Records
 internal import StrataProtocol
 internal import SwiftProtobuf
 
@@ -77,13 +78,17 @@ extension StrataClient {
     ///
     /// Set `isIdempotent` if duplicates are acceptable. The call is then retried even if its outcome is unknown.
     ///
-    /// This call stores a nil header value as an empty one, and a timestamp of 0 as the broker's time. A ``Producer``
-    /// encodes the batch itself and keeps both.
+    /// Records without a timestamp get the broker's time. They get the client's time if any record has a nil header
+    /// value or a timestamp of 0: the protocol's records can't express these, so the client encodes the batch.
     public func produce(
         topic: String, partition: UInt32, records: [OutgoingRecord], acks: Acknowledgement = .quorum,
         isIdempotent: Bool = false
     ) async throws(ClientError) -> BatchReceipt {
         var request = Strata_V1_ProduceRequest()
+        if records.contains(where: { $0.timestampMilliseconds == 0 || $0.headers.contains { $0.value == nil } }) {
+            request.recordBatch = Data(try encode(records))
+            return try await produce(request, topic, partition, acks, isIdempotent)
+        }
         request.records = records.map { record in
             var message = Strata_V1_Record()
             if let key = record.key { message.key = Data(key) }
@@ -107,6 +112,24 @@ extension StrataClient {
         var request = Strata_V1_ProduceRequest()
         request.recordBatch = Data(batch)
         return try await produce(request, topic, partition, acks, isIdempotent)
+    }
+
+    /// Encodes at least one record as a batch.
+    private func encode(_ records: [OutgoingRecord]) throws(ClientError) -> [UInt8] {
+        var batch = RecordBatch()
+        for record in records {
+            var bytes = batch.byteCount + (record.key?.count ?? 0) + (record.value?.count ?? 0)
+            for header in record.headers { bytes += header.name.utf8.count + (header.value?.count ?? 0) }
+            guard bytes <= options.batchBytesMax else {
+                throw ClientError(
+                    .invalid, "the records have more than \(options.batchBytesMax) bytes; send fewer at a time")
+            }
+            batch.append(
+                key: record.key, value: record.value,
+                headers: record.headers.map { Records.RecordHeader(key: $0.name, value: $0.value) },
+                timestamp: try Producer.timestamp(of: record))
+        }
+        return batch.encoded()
     }
 
     private func produce(
