@@ -31,10 +31,9 @@ enum LabRun {
         let export = try LiveExport(options.live)
         var last: RunReport?
         defer { export.finish(results: last.map(PrometheusReport.render) ?? "") }
-        var worst = ExitStatus.success
         var failovers: [FailoverResult] = []
         var overview = TextTable(["command", "run", "seconds", ""], rightAligned: [2])
-        for plan in plans {
+        let worst = try runInOrder(plans, isStrict: options.strict) { (plan) throws(LoadGenError) -> RunReport in
             let report = try run(plan, external, export, results: options.noWrite ? nil : options.results)
             last = report
             finish(report, options)
@@ -43,12 +42,25 @@ enum LabRun {
                 report.command.dropFirst().joined(separator: " "), report.run, NumberText.fixed(report.seconds, 0),
                 ConsoleReport.word(for: report),
             ])
-            let status = status(of: report, isStrict: options.strict)
+            return report
+        }
+        if worst == .interrupted { return worst }
+        if failovers.count > 1 { StandardOutput.write("\n" + ConsoleReport.table(failovers)) }
+        if stages.count > 1 { StandardOutput.write("\n" + overview.lines.map { $0 + "\n" }.joined()) }
+        return worst
+    }
+
+    /// Runs the plans until one is interrupted or throws. Returns the exit status for all of them.
+    static func runInOrder<Plan>(
+        _ plans: [Plan], isStrict: Bool, _ run: (Plan) throws(LoadGenError) -> RunReport
+    ) throws(LoadGenError) -> ExitStatus {
+        var worst = ExitStatus.success
+        for plan in plans {
+            let report = try run(plan)
+            let status = status(of: report, isStrict: isStrict)
             if worst == .success || status == .dataLost { worst = status }
             if status == .interrupted { return status }
         }
-        if failovers.count > 1 { StandardOutput.write("\n" + ConsoleReport.table(failovers)) }
-        if stages.count > 1 { StandardOutput.write("\n" + overview.lines.map { $0 + "\n" }.joined()) }
         return worst
     }
 
