@@ -107,6 +107,11 @@ import Testing
         #expect(ServerFacts.parse("strata_node_info{fault=\"disk-slow=5\",engine=\"lsm\"} 1\n").fault == "disk-slow=5")
     }
 
+    @Test func aLabelKeepsItsCommas() {
+        let facts = ServerFacts.parse(#"strata_node_info{backend="",fault="disk-slow=5,disk-full=9",engine="lsm"} 1"#)
+        #expect(facts == ServerFacts(["backend": "", "fault": "disk-slow=5,disk-full=9", "engine": "lsm"]))
+    }
+
     @Test func processUsageSurvivesOddNames() throws {
         let stat = "42 (a) b (c)) S 1 1 1 0 -1 0 0 0 0 0 250 50 0 0 20 0 9 0 100 1000000 2560 1 2 3"
         let usage = try #require(ProcessUsage.parse(stat, at: 0))

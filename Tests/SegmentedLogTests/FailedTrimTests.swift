@@ -17,4 +17,22 @@ import Testing
         let again = try SegmentedLog.open(directory: "log", fileSystem: files, options: options)
         #expect(again.firstIndex == log.firstIndex && again.lastIndex == log.lastIndex)
     }
+
+    @Test func aResetOnAFullDiskPoisonsTheLog() throws {
+        let files = SimulatedFileSystem(seed: 1)
+        let options = SegmentedLogTests.smallOptions()
+        let log = try SegmentedLog.open(directory: "log", fileSystem: files, options: options)
+        var model = LogModel()
+        try log.append(model.grow(frames: 1, seed: 1), durability: .power)
+        files.failNext(operation: .write, reason: .noSpace, pathSuffix: ".log")
+        let failure = #expect(throws: SegmentedLogError.self) { try log.reset(to: 500, term: 9, nextOffset: 7000) }
+        #expect(failure?.isRepeatable == false)
+        // This entry would go to a deleted file.
+        let batch = model.grow(frames: 1, seed: 2)
+        let refusal = #expect(throws: SegmentedLogError.self) { try log.append(batch, durability: .power) }
+        #expect(refusal?.code == .poisoned)
+        let again = try SegmentedLog.open(directory: "log", fileSystem: files, options: options)
+        try again.reset(to: 500, term: 9, nextOffset: 7000)
+        #expect(again.lastIndex == 500)
+    }
 }

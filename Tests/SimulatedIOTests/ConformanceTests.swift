@@ -224,6 +224,18 @@ func expectFailure(
     }
 
     @Test(arguments: Backend.allCases)
+    func aSecondReleaseLeavesTheNextHolderAlone(backend: Backend) throws {
+        try backend.withFolder { files, folder in
+            let first = try files.lock(folder)
+            first.release()
+            let second = try files.lock(folder)
+            first.release()
+            expectFailure(.locked) { _ = try files.lock(folder) }
+            second.release()
+        }
+    }
+
+    @Test(arguments: Backend.allCases)
     func reservedSpaceReadsAsZeros(backend: Backend) throws {
         try backend.withFolder { files, folder in
             let file = try files.open(folder + "/file", .create)

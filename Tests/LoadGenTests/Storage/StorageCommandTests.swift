@@ -121,6 +121,19 @@ struct StorageRunTests {
         try reading.close()
     }
 
+    /// After n times 2000 independent draws, 1 - e^-n of the keys exist: 63 %, 86 %, 95 %.
+    @Test func eachVerbDrawsItsOwnKeys() throws {
+        defer { StorageSubject.remove(folder) }
+        let plan = try plan("storage fillrandom --num 2000 --seed 1 --disable-wal")
+        let subject = try StorageSubject(plan, IOBackend(.posix), folder: folder, isFresh: true)
+        for (verb, expected) in [(StorageVerb.fillrandom, 1264), (.overwrite, 1729), (.overwrite, 1900)] {
+            #expect(StorageBench(plan: plan, subject: subject).run(verb).map(\.operations) == [2000])
+            let keys = try subject.store.scan(from: [], to: nil, limit: .max).count
+            #expect(abs(keys - expected) < 70)
+        }
+        try subject.close()
+    }
+
     @Test func aStoreWithALogIsReadAgainWithoutAFlush() throws {
         defer { StorageSubject.remove(folder) }
         let written = try plan("storage fillseq --num 300 --batch-size 10")
