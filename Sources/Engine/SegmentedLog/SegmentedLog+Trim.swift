@@ -198,8 +198,16 @@ extension SegmentedLog {
             try dropSegments(after: 0)
             try removeFiles(of: state.withLock { $0.active })
             let head = LogEnd(lastIndex: index, lastTerm: term, nextOffset: nextOffset)
-            let created = try Self.createSegment(
-                directory: directory, fileSystem: fileSystem, options: options, head: head)
+            let created: (segment: Segment, file: any File, writer: WriterState)
+            do throws(SegmentedLogError) {
+                created = try Self.createSegment(
+                    directory: directory, fileSystem: fileSystem, options: options, head: head)
+            } catch {
+                // The active file is deleted, so even a full disk must poison the log: later appends would be lost.
+                var error = error
+                error.isRepeatable = false
+                throw error
+            }
             writer = created.writer
             state.withLock {
                 $0.segments = [created.segment]
