@@ -309,6 +309,7 @@ private final class SimulatedLock: DirectoryLock {
     private let node: Int
     private let epoch: Int
     private let disk: SharedDisk
+    private let isReleased = Atomic<Bool>(false)
 
     init(file: any File, node: Int, epoch: Int, disk: SharedDisk) {
         self.file = file
@@ -320,6 +321,7 @@ private final class SimulatedLock: DirectoryLock {
     deinit { release() }
 
     func release() {
+        if isReleased.exchange(true, ordering: .relaxed) { return }
         disk.state.withLock { disk in
             if disk.epoch == epoch { disk.locks.removeAll { $0 == node } }
         }
