@@ -13,8 +13,8 @@ enum LabRun {
         try run([(command, arguments)], arguments: arguments)
     }
 
-    /// Runs the stages in order, each with its own reports. The exit status is that of an interruption, else of lost
-    /// data, else of the first unsuccessful run.
+    /// Runs the stages in order, each with its own reports. The exit status is that of lost data, else of an
+    /// interruption, else of the first unsuccessful run.
     /// - Parameters:
     ///   - stages: one or more, with the same options for results and for the target.
     ///   - arguments: of this process.
@@ -56,10 +56,17 @@ enum LabRun {
     ) throws(LoadGenError) -> ExitStatus {
         var worst = ExitStatus.success
         for plan in plans {
-            let report = try run(plan)
+            let report: RunReport
+            do throws(LoadGenError) {
+                report = try run(plan)
+            } catch {
+                guard worst == .dataLost else { throw error }
+                StandardError.write("\(error)\n")
+                return worst
+            }
             let status = status(of: report, isStrict: isStrict)
             if worst == .success || status == .dataLost { worst = status }
-            if status == .interrupted { return status }
+            if report.state == .aborted { return worst == .dataLost ? worst : status }
         }
         return worst
     }
