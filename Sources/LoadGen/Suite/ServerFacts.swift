@@ -36,11 +36,11 @@ struct ServerFacts: Hashable, Sendable {
             let end = line.lastIndex(of: "}")
         else { return ServerFacts() }
         var labels: [String: String] = [:]
-        // A value is cut at its first comma, so only the first of several disk faults is kept.
-        for pair in line[line.index(line.startIndex, offsetBy: metric.count + 1)..<end].split(separator: ",") {
-            let parts = pair.split(separator: "=", maxSplits: 1)
-            guard parts.count == 2 else { continue }
-            labels[String(parts[0])] = String(parts[1].drop { $0 == "\"" }.prefix { $0 != "\"" })
+        // Names and values alternate between the quotes. An option's value may hold commas, but never a quote.
+        let parts = line[..<end].dropFirst(metric.count + 1).split(separator: "\"", omittingEmptySubsequences: false)
+        for index in stride(from: 1, to: parts.count, by: 2) {
+            let name = parts[index - 1].drop { $0 == "," }.prefix { $0 != "=" }
+            labels[String(name)] = String(parts[index])
         }
         return ServerFacts(labels)
     }
