@@ -16,7 +16,7 @@ extension StorageBench {
     private static let groupMax = 64
 
     func mix(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
-        var random = SeededRandom(seed: plan.seed, stream: UInt64(thread) + 0x3000)
+        var random = makeRandom(stream: UInt64(thread) + 0x3000)
         var key = StorageKeys(keyBytes: plan.keyBytes)
         var values = StorageValues(valueBytes: plan.valueBytes, seed: plan.seed)
         let buffer = values.buffer

@@ -40,6 +40,7 @@ struct StorageBench: Sendable {
 
     /// Runs a verb on its threads. The tally of readwhilewriting's writer is the last one.
     func run(_ verb: StorageVerb) -> [StorageTally] {
+        defer { subject.countVerb() }
         let readers = verb.isSingle ? 1 : plan.threads
         let hasWriter = verb == .readwhilewriting
         let readersDone = StorageFlag()
@@ -61,6 +62,11 @@ struct StorageBench: Sendable {
             if thread < readers { counter.finish() }
             return tally
         }
+    }
+
+    /// Returns random numbers that no earlier verb on this store has used. db_bench does the same (RocksDB issue 9632).
+    func makeRandom(stream: UInt64) -> SeededRandom {
+        SeededRandom(seed: plan.seed, stream: subject.verbsDone << 32 | stream)
     }
 
     private func measure(_ verb: StorageVerb, _ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
@@ -96,7 +102,7 @@ struct StorageBench: Sendable {
     private func write(
         _ verb: StorageVerb, _ thread: Int, until done: StorageFlag?, _ tally: inout StorageTally
     ) throws(StorageError) {
-        var random = SeededRandom(seed: plan.seed, stream: UInt64(thread) + 1)
+        var random = makeRandom(stream: UInt64(thread) + 1)
         var key = StorageKeys(keyBytes: plan.keyBytes)
         var values = StorageValues(valueBytes: plan.valueBytes, seed: plan.seed)
         var batch = WriteBatch()
@@ -125,7 +131,7 @@ struct StorageBench: Sendable {
     }
 
     private func get(_ verb: StorageVerb, _ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
-        var random = SeededRandom(seed: plan.seed, stream: UInt64(thread) + 0x1000)
+        var random = makeRandom(stream: UInt64(thread) + 0x1000)
         // One byte more, as in db_bench: no such key was ever written.
         var key = StorageKeys(keyBytes: plan.keyBytes + (verb == .readmissing ? 1 : 0))
         var clock = OperationClock(tally)
@@ -163,7 +169,7 @@ struct StorageBench: Sendable {
     static let multiGetKeys = 32
 
     private func multiGet(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
-        var random = SeededRandom(seed: plan.seed, stream: UInt64(thread) + 0x1000)
+        var random = makeRandom(stream: UInt64(thread) + 0x1000)
         var key = StorageKeys(keyBytes: plan.keyBytes)
         var clock = OperationClock(tally)
         clock.begin()
@@ -201,7 +207,7 @@ struct StorageBench: Sendable {
 
     /// Opens a new iterator for each seek, as db_bench does, so the measurement includes that cost.
     private func seek(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
-        var random = SeededRandom(seed: plan.seed, stream: UInt64(thread) + 0x2000)
+        var random = makeRandom(stream: UInt64(thread) + 0x2000)
         var key = StorageKeys(keyBytes: plan.keyBytes)
         var clock = OperationClock(tally)
         clock.begin()

@@ -21,6 +21,7 @@ final class StorageSubject: Sendable {
     private let isClosing = Atomic<Bool>(false)
     private let failure = Mutex<StorageError?>(nil)
     private let finished = Atomic<Bool>(false)
+    private let verbCount = Atomic<UInt64>(0)
 
     private struct Log {
         var position = LogPosition.zero
@@ -37,6 +38,11 @@ final class StorageSubject: Sendable {
     private static let brakeSecondsMax = 60.0
     /// A marker file in every folder that this type prepared. Folders without it are never removed.
     private static let marker = "loadgen-storage"
+
+    /// The number of verbs that have finished since the store was opened.
+    var verbsDone: UInt64 { verbCount.load(ordering: .relaxed) }
+
+    func countVerb() { verbCount.add(1, ordering: .relaxed) }
 
     /// Whether the engine can do what the plan asks.
     static func check(_ plan: StoragePlan) throws(LoadGenError) {
