@@ -263,4 +263,10 @@ import Testing
         let after = index.memoryBytes
         #expect(after > before)
     }
+
+    /// Only the sizes are checked, because a real batch of this kind needs most of a gigabyte.
+    @Test func recordHeadersCountTowardsTheSizeOfABatch() {
+        #expect(!HashLogStore.fitsOneFile(operations: 200_000_000, encodedBytes: 800_000_012))
+        #expect(HashLogStore.fitsOneFile(operations: 100_000_000, encodedBytes: HashLogOptions.batchBytesMax))
+    }
 }

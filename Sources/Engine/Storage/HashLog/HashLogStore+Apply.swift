@@ -20,8 +20,12 @@ extension HashLogStore {
                     throw .invalidBatch("its \(batch.bytes.count) bytes are more than one data file takes")
                 }
                 let single = Self.hasRangeDeletes(batch) ? try singleKeys(batch, state) : nil
+                let written = single?.batch ?? batch
+                guard Self.fitsOneFile(operations: written.count, encodedBytes: written.bytes.count) else {
+                    throw .invalidBatch("its \(written.count) operations are more than one data file takes")
+                }
                 try makeRoom(&state, firstSequence: first)
-                try (single?.batch ?? batch).bytes.withRawBytes { (bytes) throws(StorageError) in
+                try written.bytes.withRawBytes { (bytes) throws(StorageError) in
                     let known = try resolve(bytes, state)
                     try insert(bytes, known, firstSequence: first, offsets: single?.sequences, &state)
                 }
@@ -30,6 +34,11 @@ extension HashLogStore {
             state.applied = position
             return first
         }
+    }
+
+    /// Whether a batch's records keep 32-bit offsets even in an almost full file. Each record adds a header.
+    static func fitsOneFile(operations: Int, encodedBytes: Int) -> Bool {
+        HashLogOptions.fileBytesMax + encodedBytes + operations * Record.headerBytes <= Int(UInt32.max)
     }
 
     /// Writes the buffer out if it is full. Starts a new active file if the old one is full.
