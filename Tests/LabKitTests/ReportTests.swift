@@ -41,6 +41,17 @@ import Testing
         #expect(text == (try String(contentsOf: golden, encoding: .utf8)))
     }
 
+    /// Prometheus refuses a sample that has a label twice.
+    @Test func aDiskFaultDoesNotRepeatTheLabelOfAFailover() throws {
+        var report = ReportFixture.report()
+        report.identity.fault = "power-loss"
+        let lines = PrometheusReport.render(report).split(separator: "\n")
+        let line = try #require(lines.first { $0.hasPrefix("loadgen_failover_elections_total{") })
+        let labels = line.split(separator: ",")
+        #expect(labels.count { $0.hasPrefix("fault=") } == 1)
+        #expect(labels.contains(#"disk_fault="power-loss""#))
+    }
+
     @Test(.enabled(if: CommandCapture.run(["promtool", "--version"]) != nil))
     func promtoolAcceptsTheFile() throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString)

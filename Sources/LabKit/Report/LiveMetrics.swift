@@ -100,7 +100,7 @@ public struct LiveMetrics: Sendable {
     }
 
     private var families: [Family] {
-        guard let identity = identity?.labels else { return [] }
+        guard let identity = identity?.metricLabels else { return [] }
         return [
             operations(identity), activity(identity), latencies(identity, "response"), latencies(identity, "service"),
         ]

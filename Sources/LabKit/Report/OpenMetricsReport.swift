@@ -46,7 +46,7 @@ public enum OpenMetricsReport {
             }
             places[scenario.scenario] = courses.count
             let result = report.scenarios.first { $0.scenario == scenario.scenario }
-            let labels = report.identity.labels.map { OpenMetricsText.Label($0.name, $0.value) }
+            let labels = report.identity.metricLabels.map { OpenMetricsText.Label($0.name, $0.value) }
             courses.append(
                 Course(
                     labels: labels + [("scenario", scenario.scenario), ("op", result?.operation ?? "other")],
@@ -111,7 +111,7 @@ public enum OpenMetricsReport {
         for gauge in gauges where series.processes.contains(where: { !$0.points.isEmpty }) {
             text.family(gauge.name, .gauge, unit: gauge.unit, gauge.help)
             for process in series.processes {
-                let identity = report.identity.labels.map { OpenMetricsText.Label($0.name, $0.value) }
+                let identity = report.identity.metricLabels.map { OpenMetricsText.Label($0.name, $0.value) }
                 let labels = PrometheusText.rendered(identity + [("process", process.process)])
                 for point in process.points {
                     text.sample(gauge.name, rendered: labels, gauge.value(point), at: moment(point.atSeconds))

@@ -9,7 +9,7 @@ public enum PrometheusReport {
     /// Returns the report in the Prometheus text format.
     public static func render(_ report: RunReport) -> String {
         var text = PrometheusText()
-        let identity = report.identity.labels
+        let identity = report.identity.metricLabels
         run(report, identity, &text)
         if let floors = report.machineFloors { self.floors(floors, identity, &text) }
         throughput(report, identity, &text)

@@ -157,6 +157,11 @@ public struct RunIdentity: Codable, Hashable, Sendable {
         ] + (fault.map { [("fault", $0)] } ?? []) + securityLabels
     }
 
+    /// The labels of metrics. `fault` becomes `disk_fault`, because failover and chaos samples have their own `fault`.
+    var metricLabels: [(name: String, value: String)] {
+        labels.map { $0.name == "fault" ? ("disk_fault", $0.value) : $0 }
+    }
+
     private var securityLabels: [(name: String, value: String)] {
         security.map { [("security", $0)] } ?? []
     }
