@@ -101,7 +101,11 @@ extension StrataClient {
             for group in response.groups { found[group.name] = GroupInfo(group) }
             answered.formUnion(response.coordinators)
             if answered.count >= Int(response.coordinatorCount) { break }
-            if next.isEmpty { next = try await members(until: deadline) }
+            if next.isEmpty {
+                // A coordinator may have no leader yet. Without a pause, the rounds would flood the nodes.
+                try? await Task.sleep(for: options.retryPause)
+                next = try await members(until: deadline)
+            }
         }
         return found.values.sorted { $0.name < $1.name }
     }
