@@ -52,10 +52,6 @@ import Testing
     @Test func aHashEndsWhenItsClientGoesAwayAndHoldsNobodyBack() async throws {
         let hashes = FakeHashes(isHanging: true)
         try await withServer(hashes: hashes) { port in
-            func until(_ condition: () -> Bool) async throws -> Bool {
-                for _ in 0..<1000 where !condition() { try await Task.sleep(for: .milliseconds(10)) }
-                return condition()
-            }
             var stays: LoopbackClient? = try LoopbackClient(port: port)
             try await stays?.send(Array("GET /hash HTTP/1.1\r\nHost: x\r\n\r\n".utf8))
             #expect(try await until { hashes.hanging.withLock { $0.count == 1 } })

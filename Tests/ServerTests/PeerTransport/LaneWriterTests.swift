@@ -51,11 +51,6 @@ import Testing
         [0xff, UInt8(number % 251)] + [UInt8](repeating: UInt8(100 + number % 13), count: count)
     }
 
-    private static func until(_ condition: () -> Bool) async throws -> Bool {
-        for _ in 0..<1000 where !condition() { try await Task.sleep(for: .milliseconds(10)) }
-        return condition()
-    }
-
     @Test func bulkIsWholeAndInOrderWhoeverWritesIt() async throws {
         let (near, far) = try await Self.connect()
         let lane = BulkLane(try await LaneWriter(near))
@@ -67,11 +62,11 @@ import Testing
         let reader = Self.read(far, into: received)
         defer { reader.stop() }
         let sent = batches.flatMap { $0 }
-        #expect(try await Self.until { received.count == sent.count })
+        #expect(try await until { received.count == sent.count })
         // The queue is empty, so the sending thread writes directly again.
         let last = Self.batch(7, 10)
         lane.push(PeerBatch(last))
-        #expect(try await Self.until { received.count == sent.count + last.count })
+        #expect(try await until { received.count == sent.count + last.count })
         #expect(received.bytes.withLock { $0 } == sent + last)
         #expect(received.frames.withLock { $0 } == batches.count + 1 && lane.dropped == 0)
         try await near.close()
@@ -87,7 +82,7 @@ import Testing
         defer { reader.stop() }
         for batch in batches[1000...] { lane.push(PeerBatch(batch)) }
         let sent = batches.flatMap { $0 }
-        #expect(try await Self.until { received.count == sent.count })
+        #expect(try await until { received.count == sent.count })
         #expect(received.bytes.withLock { $0 } == sent && lane.dropped == 0)
         try await near.close()
     }
@@ -107,7 +102,7 @@ import Testing
             ended.withLock { $0 = true }
         }
         defer { reader.stop() }
-        #expect(try await Self.until { ended.withLock { $0 } })
+        #expect(try await until { ended.withLock { $0 } })
         #expect(received.bytes.withLock { $0 } == [1, 2, 3])
         // A push after the end is harmless.
         lane.push(PeerBatch([4]))

@@ -57,11 +57,6 @@ import Testing
         return writer.bytes
     }
 
-    private static func until(_ condition: () -> Bool) async throws -> Bool {
-        for _ in 0..<1000 where !condition() { try await Task.sleep(for: .milliseconds(10)) }
-        return condition()
-    }
-
     @Test func framesComeOutAsTheyWentIn() async throws {
         let (near, far) = try Self.pair()
         let log = Log()
@@ -75,7 +70,7 @@ import Testing
         sender.push(Self.chunk(700_000))
         sender.push([1, 2, 3])
         let count = frames.count + 2
-        #expect(try await Self.until { log.frames.withLock { $0.count } == count })
+        #expect(try await until { log.frames.withLock { $0.count } == count })
         let received = log.frames.withLock { $0 }
         #expect(Array(received.prefix(frames.count)) == frames)
         #expect(received[frames.count] == Array(Self.chunk(700_000)[ChunkHead.byteCount...]))
@@ -83,7 +78,7 @@ import Testing
         #expect(log.chunks.withLock { $0 } == [700_000])
         #expect(sender.dropped == 0)
         sender.stop()
-        #expect(try await Self.until { !log.ends.withLock { $0.isEmpty } })
+        #expect(try await until { !log.ends.withLock { $0.isEmpty } })
         #expect(log.ends.withLock { $0 } == ["closed"])
     }
 
@@ -104,7 +99,7 @@ import Testing
         let left = Array(stream.readableBytesView)
         var sent = 4
         while sent < left.count + 4 { sent = try near.write(left, sent: sent, waits: true) }
-        #expect(try await Self.until { log.frames.withLock { $0.count } == 3 })
+        #expect(try await until { log.frames.withLock { $0.count } == 3 })
         #expect(log.frames.withLock { $0 } == [[7, 7], Array(Self.chunk(9000)[ChunkHead.byteCount...]), [9]])
         #expect(log.chunks.withLock { $0 } == [9000])
     }
@@ -118,7 +113,7 @@ import Testing
         for _ in 0..<100 { sender.push([UInt8](repeating: 1, count: 100_000)) }
         #expect(sender.dropped >= 85)
         sender.stop()
-        #expect(try await Self.until { box.isSet.load(ordering: .relaxed) })
+        #expect(try await until { box.isSet.load(ordering: .relaxed) })
         // The far end stays open until here, so that the queue fills.
         far.end()
     }
@@ -135,7 +130,7 @@ import Testing
         let length = UInt32(PeerLimits.frameBytesMax + 1)
         let bytes = withUnsafeBytes(of: length.littleEndian) { [UInt8]($0) }
         _ = try near.write(bytes, sent: 4, waits: true)
-        #expect(try await Self.until { !log.ends.withLock { $0.isEmpty } })
+        #expect(try await until { !log.ends.withLock { $0.isEmpty } })
         #expect(log.ends.withLock { $0.first }?.contains("over the limit") == true)
         #expect(log.frames.withLock { $0.isEmpty })
     }
@@ -145,7 +140,7 @@ import Testing
         let log = Log()
         Self.receiver(far, log).stop()
         // Its peer sees the end.
-        #expect(try await Self.until { (try? near.write([1], sent: 0, waits: true)) == nil })
+        #expect(try await until { (try? near.write([1], sent: 0, waits: true)) == nil })
         #expect(log.ends.withLock { $0.isEmpty })
     }
 
@@ -173,10 +168,10 @@ import Testing
         let sender = FrameSender(near, name: "send", waitingBytesMax: 64 << 20) {}
         sender.push(Array(repeating: 5, count: 2_000_000))
         sender.push([6])
-        #expect(try await Self.until { log.frames.withLock { $0.count } == 2 })
+        #expect(try await until { log.frames.withLock { $0.count } == 2 })
         #expect(log.ends.withLock { $0.isEmpty })
         sender.stop()
-        #expect(try await Self.until { log.ends.withLock { $0 } == ["closed"] })
+        #expect(try await until { log.ends.withLock { $0 } == ["closed"] })
     }
 
     /// Both ends of a loopback TCP connection.
