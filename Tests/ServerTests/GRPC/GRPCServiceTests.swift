@@ -321,7 +321,8 @@ func withLoopbackClient<Value: Sendable>(
     }
 
     @Test func aBatchWithoutAnAnswerTimesOut() async throws {
-        try await withBroker(FakeBroker(produceMillisecondsMax: 3_600_000)) { client, _ in
+        try await withBroker { client, broker in
+            broker.holdAnswers(untilInFlight: .max)
             _ = try await client.createTopic(.with { $0.name = "events" })
             var request = Self.produceRequest(["x"])
             request.timeoutMs = 1

@@ -21,6 +21,7 @@ import Testing
 
     @Test func requestsRunTogetherAndEachIsAnswered() async throws {
         let broker = FakeBroker(produceMillisecondsMax: 20)
+        broker.holdAnswers(untilInFlight: 33)
         try await withGRPCServices(broker) { port in
             try await withLoopbackClient(port: port) { client in
                 let client = Strata_V1_LogBroker.Client(wrapping: client)
@@ -34,6 +35,8 @@ import Testing
                     }
                 }
                 #expect(answers.count == Int(count))
+                // A held batch that timed out would still count as in flight.
+                #expect(answers.values.allSatisfy { $0.error != .errorRequestTimedOut })
                 for (id, answer) in answers {
                     #expect((answer.error == .errorUnknownTopicOrPartition) == (id % 10 == 7))
                 }

@@ -232,9 +232,12 @@ import Testing
                 sent += "GET key\(index)\r\n"
                 expected += "$\(value.utf8.count)\r\n\(value)\r\n"
             }
-            let answer = try await exchange(sent, port: port)
+            store.stall()
+            let exchanging = Task { [sent] in try await exchange(sent, port: port) }
+            #expect(try await until { store.readsInFlightMost > 16 }, "reads of one connection run together")
+            store.thaw()
+            let answer = try await exchanging.value
             #expect(answer == expected)
-            #expect(store.readsInFlightMost > 16, "reads of one connection run together")
             #expect(store.readsInFlightMost <= RESPLimits.pipelinedRequestsMax)
         }
     }

@@ -24,6 +24,8 @@ final class FakeBroker: BrokerService {
         var topicFailuresLeft = 0
         var isFull = false
         var fetches = 0
+        var answersFromInFlight = 0
+        var heldAnswers: [@Sendable () -> Void] = []
     }
 
     private let state = Mutex(State())
@@ -36,6 +38,9 @@ final class FakeBroker: BrokerService {
 
     /// Makes fetches at the end of a partition return at once, as if too many consumers were waiting.
     func refuseWaiting() { state.withLock { $0.isFull = true } }
+
+    /// Answers no produce request until `count` batches have been in flight together.
+    func holdAnswers(untilInFlight count: Int) { state.withLock { $0.answersFromInFlight = count } }
 
     var fetchCount: Int { state.withLock { $0.fetches } }
 
@@ -128,10 +133,22 @@ final class FakeBroker: BrokerService {
             state.topics[topic] = partitions
             return .success(ProduceReceipt(baseOffset: acks == .none ? 0 : base, recordCount: count))
         }
-        let delay = produceMillisecondsMax == 0 ? 0 : Int.random(in: 0...produceMillisecondsMax)
-        queue.asyncAfter(deadline: .now() + .milliseconds(delay)) {
+        schedule {
             self.state.withLock { $0.inFlight -= 1 }
             completion(result)
+        }
+    }
+
+    private func schedule(_ answer: @escaping @Sendable () -> Void) {
+        let due: [@Sendable () -> Void] = state.withLock { state in
+            state.heldAnswers.append(answer)
+            guard state.inFlightMost >= state.answersFromInFlight else { return [] }
+            defer { state.heldAnswers = [] }
+            return state.heldAnswers
+        }
+        for answer in due {
+            let delay = Int.random(in: 0...produceMillisecondsMax)
+            queue.asyncAfter(deadline: .now() + .milliseconds(delay), execute: answer)
         }
     }
 
