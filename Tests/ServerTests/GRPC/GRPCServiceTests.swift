@@ -234,7 +234,7 @@ func withLoopbackClient<Value: Sendable>(
     }
 
     @Test func followingDeliversWhatArrivesLater() async throws {
-        try await withBroker { client, _ in
+        try await withBroker { client, broker in
             _ = try await client.createTopic(.with { $0.name = "events" })
             _ = try await client.produce(Self.produceRequest(["old"]))
             let request = Strata_V1_ConsumeRequest.with {
@@ -253,7 +253,9 @@ func withLoopbackClient<Value: Sendable>(
                         return values
                     }
                 }
-                try await Task.sleep(for: .milliseconds(100))
+                // The stream has chosen its start when it fetches.
+                let hasStarted = try await until { broker.fetchCount > 0 }
+                try #require(hasStarted)
                 _ = try await client.produce(Self.produceRequest(["x"]))
                 _ = try await client.produce(Self.produceRequest(["y", "z"]))
                 return try await group.next() ?? []
