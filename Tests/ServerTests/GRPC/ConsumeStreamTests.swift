@@ -160,12 +160,17 @@ import Testing
     @Test func aNodeThatIsNotReadyYetIsWaitedFor() async throws {
         try await withTopic { client, broker in
             broker.store(Self.batch(["a"]), count: 1, in: "events")
-            broker.failFetches(with: .unavailable("the partition is just being opened"), times: 5)
-            var outcome = try await Self.consume(client, from: 0)
-            #expect(outcome.values == ["a"] && outcome.error == nil)
-            broker.failFetches(with: .notLeader(leader: nil), times: 5)
-            outcome = try await Self.consume(client, from: 0)
-            #expect(outcome.values == ["a"] && outcome.error == nil)
+            var outcome = Outcome()
+            for error in [RequestError.unavailable("the partition is just being opened"), .notLeader(leader: nil)] {
+                // The node rightly gives up if the machine stalls for its whole wait. Only such an attempt is repeated.
+                for _ in 0..<3 {
+                    broker.failFetches(with: error, times: 5)
+                    let deadline = ContinuousClock.now + .milliseconds(BrokerLimits.readyWaitMilliseconds)
+                    outcome = try await Self.consume(client, from: 0)
+                    if outcome.error == nil || ContinuousClock.now < deadline { break }
+                }
+                #expect(outcome.values == ["a"] && outcome.error == nil)
+            }
             broker.fail(with: .unavailable("no quorum"))
             outcome = try await Self.consume(client, from: 0)
             #expect(outcome.error?.code == .unavailable)
