@@ -95,8 +95,13 @@ import Testing
             cluster: FormedCluster(id: "test", members: [member]), member: member, options: options,
             transport: NoPeers(), fileSystem: disk, declared: { _ in }, departed: {}, failed: { _ in })
         defer { runtime.stop() }
-        let created = try await answer {
-            services.broker.createTopic(name: "t", partitions: 1, ifNotExists: true, completion: $0)
+        // A request right after the start can time out while the controller elects its leader.
+        var created: Result<Void, RequestError>?
+        for _ in 0..<5 {
+            created = try await answer {
+                services.broker.createTopic(name: "t", partitions: 1, ifNotExists: true, completion: $0)
+            }
+            if case .success? = created { break }
         }
         guard case .success? = created else {
             Issue.record("\(String(describing: created))")
