@@ -18,23 +18,12 @@ enum EndpointProbe {
     static func check(_ addresses: [ListenAddress], tls: ClientTLS? = nil) async throws(CommandError) {
         let deadline = ContinuousClock.now + patience
         let (answers, answer) = AsyncStream<String?>.makeStream()
-        // The tasks aren't awaited: a host name lookup can outlast the deadline and can't be cancelled.
+        // The tasks aren't awaited: one address that answers is enough.
         for address in addresses {
-            Task.detached {
-                while let problem = await Self.problem(with: address, tls: tls) {
-                    answer.yield(problem)
-                    guard ContinuousClock.now + pause < deadline else { return }
-                    try? await Task.sleep(for: pause)
-                }
-                answer.yield(nil)
-            }
-        }
-        Task.detached {
-            try? await Task.sleep(until: deadline, clock: .continuous)
-            answer.finish()
+            Task.detached { answer.yield(await Self.lastingProblem(with: address, tls: tls, until: deadline)) }
         }
         var reason = "no answer"
-        for await problem in answers {
+        for await problem in answers.prefix(addresses.count) {
             guard let problem else { return }
             if reason != notGRPC { reason = problem }
         }
@@ -46,11 +35,26 @@ enum EndpointProbe {
         throw .notServed(by: addresses.map(\.description), reason)
     }
 
-    /// Why no gRPC server is at the address; nil when one may be.
+    /// Probes an address until the deadline, and returns nil as soon as an attempt succeeds.
+    ///
+    /// Makes at least two attempts and lets each finish, because a stall of this process can use up the whole time.
+    private static func lastingProblem(
+        with address: ListenAddress, tls: ClientTLS?, until deadline: ContinuousClock.Instant
+    ) async -> String? {
+        guard var reason = await problem(with: address, tls: tls) else { return nil }
+        repeat {
+            try? await Task.sleep(for: pause)
+            guard let next = await problem(with: address, tls: tls) else { return nil }
+            if reason != notGRPC { reason = next }
+        } while ContinuousClock.now + pause < deadline
+        return reason
+    }
+
+    /// Why no gRPC server is at the address; nil when one may be. The connect timeout includes the name's lookup.
     private static func problem(with address: ListenAddress, tls: ClientTLS?) async -> String? {
         do {
             let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .connectTimeout(.milliseconds(500)).connect(host: address.host, port: address.port).get()
+                .connectTimeout(.milliseconds(400)).connect(host: address.host, port: address.port).get()
             defer { channel.close(promise: nil) }
             // The client itself says at once why a handshake fails.
             if tls != nil { return nil }
