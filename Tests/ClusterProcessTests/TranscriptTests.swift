@@ -20,6 +20,14 @@ extension ProcessTests {
             for step in TranscriptStep.steps(of: page) {
                 if step.command.hasSuffix("&") {
                     try shell.startServer(step.command)
+                } else if step.command.hasPrefix("Server cluster status") {
+                    // A busy member shows as silent or unresponsive for a moment.
+                    var answer = ""
+                    try? eventually("the members are as shown") {
+                        answer = try shell.type(step.command)
+                        return step.allows(answer)
+                    }
+                    #expect(step.allows(answer), "\(name).md: \(step.command)\nanswers\n\(answer)")
                 } else {
                     let answer =
                         try step.isInterrupted ? step.answerUntilInterrupted(in: folder.path) : shell.type(step.command)
@@ -88,6 +96,12 @@ private final class TranscriptShell {
         do {
             try eventually("\(command) serves") {
                 try Program.shell("curl -sf \(address)", folder: folder).status == 0
+            }
+            guard let name = command.firstMatch(of: /--id (\w+) .*--join/)?.1 else { return }
+            // A person types the next command later than this.
+            try eventually("\(name) asks to be added") {
+                try Program.shell("Server cluster status --endpoint :8001", folder: folder)
+                    .output.contains("\(name) waits to be added")
             }
         } catch {
             throw TestFailure("\(error): \((try? String(contentsOfFile: "\(folder)/\(log)", encoding: .utf8)) ?? "")")
