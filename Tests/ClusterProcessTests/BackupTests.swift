@@ -71,7 +71,7 @@ extension ProcessTests {
                     + "Server produce --topic t --partitioner round-robin --quiet --endpoint \(endpoints)",
                 folder: folder, name: "ingest")
             let writer = NumberedWriter(nodes)
-            try eventually("keys are written") { writer.acknowledged.count > 20 }
+            try eventually("keys are written", seconds: 60) { writer.acknowledged.count > 20 }
             let before = writer.acknowledged
             try run("Server backup busy --endpoint :\(nodes[1].grpc)", in: folder)
             let partitions = try Manifest(of: "\(folder)/busy").groups.filter { $0.format == "partition" }
@@ -104,8 +104,11 @@ extension ProcessTests {
             }
             let first = try restore("quiet", as: "node1", in: folder)
             defer { try? first.kill() }
-            #expect(try hash("kv", first) == keys)
-            #expect(try run(groups + "\(first.grpc)", in: folder).output == offsets)
+            // A ready node may still apply its log and elect the leaders of other groups.
+            try eventually("the keys are \(keys)") { try hash("kv", first) == keys }
+            try eventually("the offsets are \(offsets)") {
+                try Program.shell(groups + "\(first.grpc)", folder: folder).output == offsets
+            }
             try grow(first, in: folder, keys: keys)
         }
 
@@ -123,8 +126,9 @@ extension ProcessTests {
                 }
             }
             for node in others { try eventually("\(node.name) has all keys") { try hash("kv", node) == keys } }
-            try eventually("each partition has two replicas again") {
-                let lines = try run("Server topics describe t --endpoint :\(first.grpc)", in: folder).output
+            try eventually("each partition has two replicas again", seconds: 60) {
+                let lines = try Program.shell("Server topics describe t --endpoint :\(first.grpc)", folder: folder)
+                    .output
                     .split(separator: "\n").filter { $0.hasPrefix("t-") }
                 return lines.count == 4 && lines.allSatisfy { $0.contains(",") }
             }

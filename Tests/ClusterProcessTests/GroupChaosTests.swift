@@ -109,10 +109,14 @@ extension ProcessTests {
 
         /// The node that leads the group's coordinator.
         func coordinator() async throws -> TestNode {
-            let topic = try await client.topics(["__consumer_groups"]).first
-            let leader = topic?.partitions.first { $0.partition == UInt32(Self.coordinatorNumber) }?.leader
-            let node = cluster.nodes.first { node in leader?.hasSuffix(":\(node.grpc)") == true }
-            return try #require(node, "nobody leads \(String(describing: topic))")
+            let deadline = ContinuousClock.now + .seconds(30)
+            while true {
+                let topic = try await client.topics(["__consumer_groups"]).first
+                let leader = topic?.partitions.first { $0.partition == UInt32(Self.coordinatorNumber) }?.leader
+                if let node = cluster.nodes.first(where: { leader?.hasSuffix(":\($0.grpc)") == true }) { return node }
+                guard .now < deadline else { throw TestFailure("nobody leads \(String(describing: topic))") }
+                try await Task.sleep(for: .milliseconds(20))
+            }
         }
 
         /// Waits until every partition has an owner and every member has some.
@@ -145,6 +149,9 @@ extension ProcessTests {
 
         /// Ends all members and reads their logs.
         func judge() async throws {
+            try eventually("there are commits to judge", seconds: 60) {
+                all.flatMap { $0.program.output.split(separator: "\n") }.count { $0.hasPrefix("committed ") } > 20
+            }
             while !living.isEmpty { try leave() }
             var checker = GroupChecker()
             for (name, program) in all {

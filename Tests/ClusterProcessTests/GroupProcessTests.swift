@@ -43,6 +43,7 @@ extension ProcessTests {
         /// The committed offsets by partition.
         private func committed(at node: TestNode, in folder: String) throws -> [Int: Int] {
             let result = try Program.shell("Server groups describe g --endpoint :\(node.grpc)", folder: folder)
+            guard result.status == 0 else { throw TestFailure(result.errors) }
             var offsets: [Int: Int] = [:]
             for line in result.output.split(separator: "\n") where line.hasPrefix("t ") {
                 let cells = line.split(separator: " ")

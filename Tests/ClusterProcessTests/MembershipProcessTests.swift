@@ -53,6 +53,7 @@ extension ProcessTests {
                 let names = Set(try left.map { try $0.status()["leader"] as? String ?? "" })
                 return names.count == 1 && names != [""] && names != ["node1"]
             }
+            try? eventually("keys are written", seconds: 60) { writer.acknowledged.count > 20 }
             let written = writer.stop()
             #expect(written.acknowledged.count > 20)
             for number in written.acknowledged { #expect(try left[number % 3].get("w\(number)") == "v\(number)") }
@@ -71,7 +72,7 @@ extension ProcessTests {
             try cluster.start()
             #expect(try cluster.nodes[0].set("a", "b") == 200)
             let node = cluster.nodes[2]
-            try node.kill()
+            try cluster.kill(node, noticedBy: cluster.nodes[0])
             try FileManager.default.removeItem(atPath: "\(cluster.folder.path)/node3")
             let removed = try command("remove node3", cluster.nodes[0], cluster)
             #expect(removed.status == 0, "\(removed.errors)")
@@ -133,8 +134,10 @@ extension ProcessTests {
                 }
             }
             // The leader hint carries the new address, so a produce through the other node reaches it.
-            _ = try command("transfer node2", first, cluster)
-            try eventually("node2 leads") { try first.status()["leader"] as? String == "node2" }
+            try eventually("node2 leads") {
+                _ = try command("transfer node2", first, cluster)
+                return try first.status()["leader"] as? String == "node2"
+            }
             let produced = try Program.shell(
                 "Server produce --topic t --message found --endpoint :\(first.grpc)", folder: cluster.folder.path)
             #expect(produced.status == 0, "\(produced.errors)")

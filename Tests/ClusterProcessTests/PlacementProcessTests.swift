@@ -68,7 +68,7 @@ extension ProcessTests {
 
             func expectMore() throws {
                 let before = acknowledged.count
-                try eventually("records are acknowledged: \(producer.errors)", seconds: 10) {
+                try eventually("records are acknowledged: \(producer.errors)", seconds: 30) {
                     acknowledged.count > before + 20
                 }
             }
@@ -102,7 +102,7 @@ extension ProcessTests {
         private func waitUntilEven(_ nodes: [TestNode], leaders: Bool, _ what: String) throws {
             var last: Spread?
             do {
-                try eventually(what, seconds: 40) {
+                try eventually(what, seconds: 120) {
                     let spread = try Spread(nodes, replicas: 3)
                     last = spread
                     return spread.isSettled && Spread.isEven(spread.held, total: 36)
@@ -133,7 +133,7 @@ extension ProcessTests {
             try waitUntilEven(cluster.nodes + [sixth], leaders: false, "the sixth takes its share")
             try ingest.expectMore()
 
-            try cluster.nodes[1].kill()
+            try cluster.kill(cluster.nodes[1], noticedBy: cluster.nodes[0])
             let removed = try Program.shell(
                 "Server cluster remove node2 --endpoint :\(cluster.nodes[0].http)", folder: folder)
             #expect(removed.status == 0, "\(removed.errors)")

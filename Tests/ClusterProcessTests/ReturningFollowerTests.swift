@@ -44,8 +44,8 @@ extension ProcessTests {
             // From here on the follower is sent only heartbeats.
             let restAt = ContinuousClock.now
             let rest = try sent()
-            // Wait until a few hundred heartbeats are queued for the follower.
-            while ContinuousClock.now - stoppedAt < .seconds(8) { usleep(50_000) }
+            // Wait until a few hundred heartbeats are queued for the follower, and long enough to measure their rate.
+            while ContinuousClock.now < max(stoppedAt + .seconds(8), restAt + .seconds(4)) { usleep(50_000) }
             let returning = try sent()
             let heartbeatsPerSecond = (returning - rest) / ((ContinuousClock.now - restAt) / .seconds(1))
             follower.program?.signal(SIGCONT)

@@ -22,13 +22,14 @@ extension ProcessTests {
         @Test func oneAddressIsEnoughAndNothingStays() throws {
             let cluster = try TestCluster()
             try cluster.start()
-            _ = try cluster.nodes[0].set("mine", "x")
+            try eventually("a key is written") { try cluster.nodes[0].set("mine", "x") == 200 }
             let before = try contents(of: cluster)
             // Kill a run after it wrote keys and topics. The next run removes them.
             let killed = try Program.startShell(
                 "exec LoadGen search kv_write --from 1k --endpoints :\(cluster.nodes[0].resp) --no-write --debug-ok",
                 folder: cluster.folder.path, name: "killed")
             try eventually("a rate is measured: \(killed.errors)") { killed.errors.contains("000/s  ") }
+            try eventually("keys are written") { try contents(of: cluster).keys ?? 0 > 1000 }
             killed.signal(SIGKILL)
             _ = try killed.wait(seconds: 5)
             #expect(try #require(try contents(of: cluster).keys) > 1000)
@@ -42,6 +43,7 @@ extension ProcessTests {
             #expect(run.errors.contains("This run writes topics that end with"), "\(run.errors)")
             #expect(run.output.contains("3 nodes, external · disk "), "\(run.output)")
             #expect(!run.output.contains("unknown ·") && run.output.contains(" · strata "), "\(run.output)")
+            try? eventually("the first node has applied the removal") { try contents(of: cluster) == before }
             let after = try contents(of: cluster)
             #expect(after.keys == before.keys)
             #expect(after.topics == before.topics)
@@ -81,8 +83,9 @@ extension ProcessTests {
                 ], folder: folder, name: "prometheus")
             defer { prometheus.signal(SIGKILL) }
             let url = "http://127.0.0.1:\(port)"
-            try eventually("Prometheus is ready: \(prometheus.errors)") {
-                try Program.shell("curl -sf \(url)/-/ready", folder: folder).status == 0
+            // Prometheus begins to scrape about five seconds after it is ready, which is as long as the run.
+            try eventually("Prometheus scrapes: \(prometheus.errors)", seconds: 60) {
+                try Program.shell("curl -sf '\(url)/api/v1/query?query=up'", folder: folder).output.contains("scraped")
             }
             let run = try loadGen(
                 "sweep kv_write --slo 'max<10s' --rates 500,1k --duration 2 --no-write "

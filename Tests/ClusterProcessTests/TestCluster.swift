@@ -136,6 +136,19 @@ final class TestCluster {
         return node
     }
 
+    /// Kills a node, and waits until `witness` knows another leader of the controller. Until then, a change of members
+    /// could be forwarded to the dead node and have an unknown outcome.
+    func kill(_ node: TestNode, noticedBy witness: TestNode) throws {
+        try node.kill()
+        try eventually("the controller has a leader other than \(node.name)") {
+            let body = try witness.curl("HOST/cluster").body
+            let object = try JSONSerialization.jsonObject(with: Data(body.utf8)) as? [String: Any]
+            let groups = object?["groups"] as? [[String: Any]] ?? []
+            let leader = groups.first { $0["group"] as? String == "controller" }?["leader"] as? String
+            return leader != nil && leader != node.name
+        }
+    }
+
     @discardableResult
     func waitForLeader() throws -> TestNode {
         var leader: TestNode?
