@@ -10,7 +10,7 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             for (number, node) in cluster.nodes.enumerated() {
-                #expect(try node.set("key\(number)", "value\(number)") == 200)
+                #expect(try node.setAgainIfUnknown("key\(number)", "value\(number)") == 200)
             }
             for node in cluster.nodes {
                 for number in cluster.nodes.indices { #expect(try node.get("key\(number)") == "value\(number)") }
@@ -48,7 +48,9 @@ extension ProcessTests {
             let cluster = try TestCluster()
             for node in cluster.nodes { node.extraArguments = serverArguments }
             try cluster.start()
-            for number in 0..<20 { #expect(try cluster.nodes[number % 3].set("k\(number)", "v\(number)") == 200) }
+            for number in 0..<20 {
+                #expect(try cluster.nodes[number % 3].setAgainIfUnknown("k\(number)", "v\(number)") == 200)
+            }
             let leader = try cluster.waitForLeader()
             try leader.kill()
             let survivors = cluster.nodes.filter { $0 !== leader }
@@ -67,7 +69,9 @@ extension ProcessTests {
                 "for i in 1 2 3; do Server produce --topic t --message m$i \(endpoint); done",
                 folder: cluster.folder.path)
             #expect(produced.status == 0, "\(produced.errors)")
-            for number in 0..<20 { #expect(try cluster.nodes[number % 3].set("k\(number)", "v\(number)") == 200) }
+            for number in 0..<20 {
+                #expect(try cluster.nodes[number % 3].setAgainIfUnknown("k\(number)", "v\(number)") == 200)
+            }
             for node in cluster.nodes { try node.kill() }
             for node in cluster.nodes { try node.start() }
             try cluster.waitForLeader()
@@ -88,7 +92,7 @@ extension ProcessTests {
             var messages = ""
             for round in 0..<2 {
                 for number in 0..<20 {
-                    #expect(try cluster.nodes[number % 3].set("k\(round)-\(number)", "v\(number)") == 200)
+                    #expect(try cluster.nodes[number % 3].setAgainIfUnknown("k\(round)-\(number)", "v\(number)") == 200)
                 }
                 let produced = try Program.shell(
                     "Server produce --topic t --message m\(round) \(endpoint)", folder: folder)
@@ -133,7 +137,7 @@ extension ProcessTests {
             for node in cluster.nodes { node.extraArguments = ["--fault", "disk-control"] }
             try cluster.start()
             let victim = try cluster.waitForLeader()
-            #expect(try victim.set("a", "b") == 200)
+            #expect(try victim.setAgainIfUnknown("a", "b") == 200)
             let program = try #require(victim.program)
             let control = URL(fileURLWithPath: "\(cluster.folder.path)/\(victim.name)/disk-control")
             // An idle client that holds its connections open must not keep the node alive.
@@ -161,7 +165,7 @@ extension ProcessTests {
         @Test func sigtermEndsANodeCleanlyAndItsStateStays() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
-            #expect(try cluster.nodes[0].set("a", "b") == 200)
+            #expect(try cluster.nodes[0].setAgainIfUnknown("a", "b") == 200)
             let result = try #require(try cluster.nodes[0].stop())
             #expect(result.status == 0, "\(result.errors)")
             try cluster.nodes[0].start()
@@ -187,7 +191,7 @@ extension ProcessTests {
             let result = try #require(try stranger.program?.wait(seconds: 20))
             #expect(result.status == 1)
             #expect(result.errors.contains("stranger is not a member of cluster"), "\(result.errors)")
-            #expect(try cluster.nodes[2].set("still", "fine") == 200)
+            #expect(try cluster.nodes[2].setAgainIfUnknown("still", "fine") == 200)
         }
 
         @Test func aWipedNodeIsRefusedUnderItsOldName() throws {

@@ -70,7 +70,7 @@ extension ProcessTests {
         @Test func aWipedNodeComesBackByRemoveAndAdd() throws {
             let cluster = try TestCluster()
             try cluster.start()
-            #expect(try cluster.nodes[0].set("a", "b") == 200)
+            #expect(try cluster.nodes[0].setAgainIfUnknown("a", "b") == 200)
             let node = cluster.nodes[2]
             try cluster.kill(node, noticedBy: cluster.nodes[0])
             try FileManager.default.removeItem(atPath: "\(cluster.folder.path)/node3")
@@ -119,7 +119,7 @@ extension ProcessTests {
             for node in cluster.nodes { node.extraArguments = ["--transport", transport] }
             try cluster.start()
             let (first, moved, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            #expect(try first.set("before", "1") == 200)
+            #expect(try first.setAgainIfUnknown("before", "1") == 200)
             _ = try moved.stop()
             let old = moved.grpc
             moved.grpc = try freePort()
@@ -163,7 +163,7 @@ extension ProcessTests {
         @Test func aWholeClusterComesBackAtNewAddresses() throws {
             let cluster = try TestCluster()
             try cluster.start()
-            #expect(try cluster.nodes[0].set("a", "1") == 200)
+            #expect(try cluster.nodes[0].setAgainIfUnknown("a", "1") == 200)
             for node in cluster.nodes { _ = try node.stop() }
             for node in cluster.nodes { node.grpc = try freePort() }
             for node in cluster.nodes { node.peers = cluster.nodes.filter { $0 !== node }.map(\.grpc) }
@@ -179,14 +179,14 @@ extension ProcessTests {
             for node in cluster.nodes { node.peers = [] }
             for node in cluster.nodes { try node.start() }
             try cluster.waitForLeader()
-            #expect(try cluster.nodes[2].set("b", "2") == 200)
+            #expect(try cluster.nodes[2].setAgainIfUnknown("b", "2") == 200)
         }
 
         @Test func twoMembersSwapTheirAddresses() throws {
             let cluster = try TestCluster()
             try cluster.start()
             let (first, second, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            #expect(try first.set("a", "1") == 200)
+            #expect(try first.setAgainIfUnknown("a", "1") == 200)
             _ = try second.stop()
             _ = try third.stop()
             (second.grpc, third.grpc) = (third.grpc, second.grpc)
@@ -197,7 +197,9 @@ extension ProcessTests {
             try eventually("all know who is where") {
                 try cluster.nodes.allSatisfy { try addresses(by: $0, cluster) == wanted }
             }
-            for (number, node) in cluster.nodes.enumerated() { #expect(try node.set("k\(number)", "v") == 200) }
+            for (number, node) in cluster.nodes.enumerated() {
+                #expect(try node.setAgainIfUnknown("k\(number)", "v") == 200)
+            }
             try first.kill()
             try eventually("the two that swapped are a quorum") { try second.set("b", "2") == 200 }
         }

@@ -15,10 +15,10 @@ extension ProcessTests {
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let away = try #require(cluster.nodes.first { $0 !== leader })
-            #expect(try leader.set("before", "it") == 200)
+            #expect(try leader.setAgainIfUnknown("before", "it") == 200)
             try away.kill()
             let value = String(repeating: "v", count: 16 * 1024)
-            for number in 0..<30 { #expect(try leader.set("k\(number)", "\(number)\(value)") == 200) }
+            for number in 0..<30 { #expect(try leader.setAgainIfUnknown("k\(number)", "\(number)\(value)") == 200) }
             try eventually("the leader's log begins later") {
                 (try Self.metric("strata_raft_first_index{group=\"keyvalue\"}", of: leader) ?? 0) > 2
             }
@@ -26,7 +26,7 @@ extension ProcessTests {
             try eventually("the node has installed a snapshot") {
                 try Self.metric("strata_snapshots_received_total", of: away) == 1
             }
-            #expect(try leader.set("after", "it") == 200)
+            #expect(try leader.setAgainIfUnknown("after", "it") == 200)
             #expect(try away.get("after") == "it")
             #expect(try away.get("before") == "it")
             for number in 0..<30 { #expect(try away.get("k\(number)") == "\(number)\(value)") }
