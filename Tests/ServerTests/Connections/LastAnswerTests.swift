@@ -1,0 +1,102 @@
+// A connection that ends sends its last answer in full, unless the client never reads it.
+import NIOCore
+import NIOEmbedded
+import NIOHTTP1
+import Testing
+
+@testable import Server
+
+/// A socket whose writes stay pending until the client reads. It records closes.
+private final class FullSocket: ChannelOutboundHandler {
+    typealias OutboundIn = NIOAny
+
+    private var pending: [EventLoopPromise<Void>?] = []
+    private(set) var closes: [CloseMode] = []
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        pending.append(promise)
+    }
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        closes.append(mode)
+        if mode == .all { context.close(promise: promise) } else { promise?.succeed() }
+    }
+
+    func completeWrites() {
+        while !pending.isEmpty { pending.removeFirst()?.succeed() }
+    }
+}
+
+@Suite struct LastAnswerTests {
+    enum Ending: CaseIterable {
+        case respQuit, httpClose, httpKeepAlive
+    }
+
+    private func withPendingAnswer(_ ending: Ending, _ body: (EmbeddedChannel, FullSocket) -> Void) throws {
+        let socket = FullSocket()
+        let channel = EmbeddedChannel(handler: socket)
+        channel.embeddedEventLoop.advanceTime(to: .now())
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        let pipeline = channel.pipeline.syncOperations
+        if ending == .respQuit {
+            let mailbox = CompletionMailbox(eventLoop: channel.eventLoop)
+            try pipeline.addHandler(RESPConnection(service: FakeStore(), status: FakeNode(), mailbox: mailbox, id: 1))
+            try channel.writeInbound(ByteBuffer(string: "QUIT\r\n"))
+        } else {
+            try pipeline.addHandler(HTTPConnectionHandler())
+            var head = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/", headers: ["Host": "a"])
+            if ending == .httpClose { head.headers.add(name: "Connection", value: "close") }
+            try channel.writeInbound(HTTPServerRequestPart.head(head))
+            try channel.writeInbound(HTTPServerRequestPart.end(nil))
+            channel.write(HTTPServerResponsePart.head(.init(version: .http1_1, status: .ok)), promise: nil)
+            channel.writeAndFlush(HTTPServerResponsePart.end(nil), promise: nil)
+            // Hummingbird does this when no further request can come.
+            channel.close(mode: .output, promise: nil)
+        }
+        body(channel, socket)
+        socket.completeWrites()
+        _ = try channel.finish(acceptAlreadyClosed: true)
+    }
+
+    @Test(arguments: Ending.allCases) func aSlowReaderGetsTheWholeAnswer(ending: Ending) throws {
+        try withPendingAnswer(ending) { channel, socket in
+            channel.embeddedEventLoop.advanceTime(by: .seconds(10))
+            #expect(socket.closes.isEmpty)
+            socket.completeWrites()
+            #expect(socket.closes == [.output])
+            channel.embeddedEventLoop.advanceTime(by: .seconds(2))
+            #expect(socket.closes == [.output, .all])
+        }
+    }
+
+    @Test(arguments: Ending.allCases) func aHalfCloseWaitsForTheAnswer(ending: Ending) throws {
+        try withPendingAnswer(ending) { channel, socket in
+            channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+            #expect(socket.closes.isEmpty)
+            socket.completeWrites()
+            #expect(socket.closes == [.all])
+        }
+    }
+
+    @Test(arguments: Ending.allCases) func aHalfCloseAfterTheAnswerClosesAtOnce(ending: Ending) throws {
+        try withPendingAnswer(ending) { channel, socket in
+            socket.completeWrites()
+            channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+            #expect(socket.closes == [.output, .all])
+        }
+    }
+
+    @Test(arguments: Ending.allCases) func aClientThatNeverReadsIsDropped(ending: Ending) throws {
+        try withPendingAnswer(ending) { channel, socket in
+            channel.embeddedEventLoop.advanceTime(by: .seconds(ending == .respQuit ? 15 : 120))
+            #expect(socket.closes == [.all])
+        }
+    }
+
+    @Test(arguments: Ending.allCases) func aFullCloseDoesNotWait(ending: Ending) throws {
+        try withPendingAnswer(ending) { channel, socket in
+            channel.close(promise: nil)
+            #expect(socket.closes == [.all])
+        }
+    }
+}
