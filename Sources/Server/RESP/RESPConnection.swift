@@ -65,6 +65,8 @@ final class RESPConnection: ChannelDuplexHandler {
     private var handle: NIOLoopBound<RESPConnection>?
     private var stage = Stage.open
     private var isInputClosed = false
+    /// The socket has accepted all output, so closing it discards nothing.
+    private var isLastAnswerSent = false
     private var isDraining = false
     private var isTouched = false
     /// The channel asked for a read while requests had to wait.
@@ -154,7 +156,7 @@ extension RESPConnection {
         switch event {
         case ChannelEvent.inputClosed:
             isInputClosed = true
-            if stage == .open { proceed() } else { context.close(promise: nil) }
+            if stage == .open { proceed() } else if isLastAnswerSent { context.close(promise: nil) }
         case is Drain:
             isDraining = true
             proceed()
@@ -445,6 +447,7 @@ extension RESPConnection {
         flushed.futureResult.whenComplete { _ in
             let connection = handle.value
             guard let context = connection.context else { return }
+            connection.isLastAnswerSent = true
             if connection.isInputClosed {
                 context.close(promise: nil)
             } else {
