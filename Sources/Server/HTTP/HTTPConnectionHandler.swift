@@ -23,6 +23,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     static let headFieldsMax = 200
     /// Unanswered requests of a connection that has not authenticated to a secured node.
     static let strangerRequestsMax = 8
+    /// How long a client may take to read the last answer: as long as on a connection that stays open.
+    static let flushTimeMax = TimeAmount.seconds(HTTPServer.idleSecondsMax)
     /// How much, and for how long, a client may keep sending after the last answer before it is disconnected.
     static let drainedBytesMax = 64 * 1024 * 1024
     static let drainTimeMax = TimeAmount.seconds(30)
@@ -42,8 +44,17 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
         case open
         /// No further request is accepted. The refusal is sent after all earlier answers.
         case refusing(HTTPResponseStatus, String)
+        /// The last answer is written, but the socket has not accepted all of it.
+        case flushing
         /// The last answer is out.
         case draining
+
+        var isEnding: Bool {
+            switch self {
+            case .open, .refusing: false
+            case .flushing, .draining: true
+            }
+        }
     }
 
     private var phase = Phase.open
@@ -53,6 +64,9 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     private var isReading = false
     /// The deadline of that body; nil before its first part. Hummingbird times out slow heads and idle connections.
     private var bodyDeadline: NIODeadline?
+    /// Completes when the socket has accepted the newest answer that kept the connection open.
+    private var answerWritten: EventLoopFuture<Void>?
+    private var isInputClosed = false
     private var drainedBytes = 0
     private var drainUntil = NIODeadline.distantFuture
     private var lastRead = NIODeadline.now()
@@ -109,20 +123,22 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     }
 
     private func drop(_ part: HTTPServerRequestPart, _ context: ChannelHandlerContext) {
-        lastRead = .now()
+        lastRead = context.eventLoop.now
         guard case .body(let bytes) = part else { return }
         drainedBytes += bytes.readableBytes
         if drainedBytes > Self.drainedBytesMax { context.close(promise: nil) }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        if case .draining = phase { context.read() }
+        if phase.isEnding { context.read() }
         context.fireChannelReadComplete()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .draining = phase, let event = event as? ChannelEvent, event == .inputClosed {
-            return context.close(promise: nil)
+        if case ChannelEvent.inputClosed = event {
+            isInputClosed = true
+            if case .flushing = phase { return }
+            if case .draining = phase { return context.close(promise: nil) }
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -167,7 +183,9 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
             if exchange.isLast {
                 drain(afterWriting: data, promise, context)
             } else {
-                context.write(data, promise: promise)
+                let written = promise ?? context.eventLoop.makePromise(of: Void.self)
+                answerWritten = written.futureResult
+                context.write(data, promise: written)
                 answerRefused(context)
             }
         }
@@ -183,8 +201,12 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     }
 
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        if mode == .output, !phase.isEnding, let answerWritten {
+            drain(after: answerWritten, context)
+            context.flush()
+        }
         // Its output is closed already, or will be as soon as the answer is out.
-        if case .draining = phase, mode == .output { return promise?.succeed() ?? () }
+        if phase.isEnding, mode == .output { return promise?.succeed() ?? () }
         context.close(mode: mode, promise: promise)
     }
 
@@ -214,25 +236,35 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     private func drain(
         afterWriting end: NIOAny, _ promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) {
-        phase = .draining
-        lastRead = .now()
-        drainUntil = lastRead + Self.drainTimeMax
         let written = promise ?? context.eventLoop.makePromise(of: Void.self)
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        written.futureResult.whenComplete { _ in
-            let (_, context) = bound.value
-            guard context.channel.isActive else { return }
-            context.close(mode: .output, promise: nil)
-            // The route may have stopped reading, so request more input here.
-            context.read()
-        }
+        drain(after: written.futureResult, context)
         context.writeAndFlush(end, promise: written)
+    }
+
+    /// Closing a socket or its output discards pending writes, so both wait for `written`.
+    private func drain(after written: EventLoopFuture<Void>, _ context: ChannelHandlerContext) {
+        phase = .flushing
+        timer?.cancel()
+        timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.flushTimeMax) { context.close(promise: nil) }
+        written.assumeIsolated().whenComplete { _ in self.startDraining(context) }
+    }
+
+    private func startDraining(_ context: ChannelHandlerContext) {
+        phase = .draining
+        timer?.cancel()
+        guard context.channel.isActive else { return }
+        guard !isInputClosed else { return context.close(promise: nil) }
+        lastRead = context.eventLoop.now
+        drainUntil = lastRead + Self.drainTimeMax
         watch(context)
+        context.close(mode: .output, promise: nil)
+        // The route may have stopped reading, so request more input here.
+        context.read()
     }
 
     private func watch(_ context: ChannelHandlerContext) {
         let due = min(drainUntil, lastRead + Self.drainSilenceMax)
-        guard NIODeadline.now() < due else { return context.close(promise: nil) }
+        guard context.eventLoop.now < due else { return context.close(promise: nil) }
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         timer = context.eventLoop.scheduleTask(deadline: due) {
             let (handler, context) = bound.value
