@@ -152,13 +152,14 @@ class Node:
         finally:
             connection.close()
 
-    def must(self, method, path, body=None, **options):
+    def must(self, method, path, body=None, if_repeated=(), **options):
         """Like `call`, but retries while the cluster is unavailable, and fails unless the request succeeds."""
         deadline = time.monotonic() + WAIT_SECONDS
+        done_before = [404 if method == "DELETE" else 409, *if_repeated]
         for attempt in itertools.count():
             answer = self.call(method, path, body, **options)
             # An earlier attempt that timed out may have made the change.
-            if answer.status // 100 == 2 or attempt and answer.status == (404 if method == "DELETE" else 409):
+            if answer.status // 100 == 2 or attempt and answer.status in done_before:
                 return answer
             if answer.status not in (0, 429, 503, 504) or time.monotonic() > deadline or not self.is_running():
                 raise Failure(f"{method} {path} at {self.name}: {answer.status} {answer.text}")
@@ -223,7 +224,8 @@ class Cluster:
 
     def bootstrap(self):
         body = {"token": self.bootstrap_token(), "name": "admin", "password": PASSWORD}
-        self.nodes[0].must("POST", "/bootstrap", body)
+        # An attempt with an unknown outcome may have used the token up. The sign-in shows whether it did.
+        self.nodes[0].must("POST", "/bootstrap", body, if_repeated=[401])
         self.sign_in()
 
     def sign_in(self):

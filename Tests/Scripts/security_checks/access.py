@@ -38,7 +38,8 @@ def defaults(part):
         node.flags = wide + ["--insecure-listen"]
         node.restart()
         check_exposure(part, node, "off", True)
-        part.check("--insecure-listen is warned of", re.search("warning.*insecure-listen", node.log.read_text()))
+        part.eventually("--insecure-listen is warned of",
+                        lambda: re.search("warning.*insecure-listen", node.log.read_text()))
         node.tls, node.flags = "require", wide
         node.restart()
         check_bootstrap(part, cluster)

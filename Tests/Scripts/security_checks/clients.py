@@ -142,7 +142,8 @@ class Command(Request):
             return Outcome(OK if status == 0 else UNCLEAR, text)
         for pattern, verdict in (("lacks (the|a) permission|has no permission", DENIED),
                                  ("authentication is required|credentials are wrong|token is wrong", UNAUTHENTICATED),
-                                 ("TLS|certificate|no answer from", CLOSED), ("try again", UNAVAILABLE)):
+                                 ("TLS|certificate|no answer from", CLOSED),
+                                 ("try again|unavailable, nothing was written|outcome unknown", UNAVAILABLE)):
             if re.search(pattern, text):
                 return Outcome(verdict, text)
         return Outcome(INVALID, text)

@@ -1,4 +1,5 @@
 """Rotation and migration under load, and snapshots over TLS. The steps must never differ from Docs/Security.md."""
+import re
 import ssl
 
 from secured_cluster import LISTENERS, PASSWORD, Failure, dev_certs, wait
@@ -85,7 +86,8 @@ def migration(part):
 
         def users(caller, *words):
             outcome = Command("users", *words)(first, caller)
-            if outcome.verdict != OK:
+            # An attempt that met an election may have made the change. The next step fails if it did not.
+            if outcome.verdict != OK and not re.search("already|used up", outcome.text):
                 raise Failure(f"Server users {words[0]}: {outcome.text}")
             return outcome.text
 
