@@ -80,10 +80,7 @@ struct FailoverScenario {
     private mutating func trial(
         _ number: Int, recorder: SeriesRecorder
     ) throws(LoadGenError) -> FailoverResult.Trial {
-        try waitForService(since: MonotonicClock.now(), seconds: plan.settleSeconds)
-        guard let leader = cluster.leader() else {
-            throw LoadGenError.cluster("no node leads, so there is no leader to disturb\n" + cluster.logTails())
-        }
+        let leader = try settle()
         let isRestart = plan.fault == .rollingRestart
         let victim = isRestart ? (number - 1) % cluster.names.count : leader.index
         let name = cluster.names[victim]
@@ -118,6 +115,16 @@ struct FailoverScenario {
         (trial.detectedSeconds, trial.electedSeconds, trial.committedSeconds) = phases
         trial.elections = cluster.leader().map { $0.report.term - min($0.report.term, leader.report.term) }
         return trial
+    }
+
+    /// Waits for undisturbed service and returns the leader. Starts again if an election or a late answer hides it.
+    private func settle() throws(LoadGenError) -> (index: Int, report: NodeReport) {
+        let deadline = MonotonicClock.now() + UInt64(plan.recoverySeconds * 1e9)
+        repeat {
+            try waitForService(since: MonotonicClock.now(), seconds: plan.settleSeconds)
+            if let leader = cluster.leader() { return leader }
+        } while MonotonicClock.now() < deadline
+        throw LoadGenError.cluster("no node leads, so there is no leader to disturb\n" + cluster.logTails())
     }
 
     /// Undoes the fault and waits until the node has caught up.
