@@ -12,6 +12,7 @@ struct FailoverPlan: Sendable {
     /// Service must be back within this, and a restarted node must have caught up within this.
     var recoverySeconds = 20.0
     var seed: UInt64
+    var connectionsPerEndpoint = OpenLoopPlan.connectionsPerEndpointDefault
 
     /// The keys reserved for the writes.
     var keys: Range<UInt32> {
@@ -57,7 +58,8 @@ struct FailoverScenario {
 
     mutating func run(progress: Progress) throws(LoadGenError) -> FailoverOutcome {
         let loop = OpenLoopPlan(
-            endpoints: cluster.respEndpoints, writesPerSecond: plan.writesPerSecond, keys: plan.keys)
+            endpoints: cluster.respEndpoints, connectionsPerEndpoint: plan.connectionsPerEndpoint,
+            writesPerSecond: plan.writesPerSecond, keys: plan.keys)
         let started = MonotonicClock.now()
         let load = OpenLoopThread(loop, codec: codec, control: control, live: live)
         var trials: [FailoverResult.Trial] = []
@@ -183,7 +185,7 @@ struct FailoverScenario {
             scenario: "failover", operation: "put",
             title: "SET over RESP to all nodes, \(codec.valueBytes) B values, \(plan.fault.victim) \(plan.fault.deed) "
                 + "\(trials.count) times; latency from the intended start, retries included",
-            loop: .open, clients: cluster.respEndpoints.count * OpenLoopPlan.connectionsPerEndpointDefault,
+            loop: .open, clients: cluster.respEndpoints.count * plan.connectionsPerEndpoint,
             windowSeconds: seconds, counts: loop.counts, operationsPerSecond: rate,
             payloadBytesPerSecond: rate * Double(KeyValueCodec.keyBytes + codec.valueBytes))
         result.offeredPerSecond = plan.writesPerSecond

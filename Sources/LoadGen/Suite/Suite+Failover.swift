@@ -51,7 +51,9 @@ extension Suite {
     }
 
     private var failoverPlan: FailoverPlan {
-        FailoverPlan(fault: plan.fault, trials: plan.trials, settleSeconds: plan.settleSeconds, seed: plan.seed)
+        FailoverPlan(
+            fault: plan.fault, trials: plan.trials, settleSeconds: plan.settleSeconds, seed: plan.seed,
+            connectionsPerEndpoint: plan.failoverConnections)
     }
 
     private func failoverScenario(_ cluster: any DisturbableCluster) -> FailoverScenario {

@@ -33,6 +33,8 @@ struct SuitePlan: Hashable, Sendable {
     var settleSeconds = 1.0
     /// What happens to the leader in each trial of a failover.
     var fault = LeaderFault.kill
+    /// Connections to each node during a failover. Each carries one write at a time.
+    var failoverConnections = OpenLoopPlan.connectionsPerEndpointDefault
     /// The network between the nodes.
     var network = NetworkKind.loopback
     /// Set for `search` and `sweep`.
@@ -76,6 +78,8 @@ struct SuitePlan: Hashable, Sendable {
         settleSeconds = 0.4
         rowSeconds = 0.8
         rowWarmupSeconds = 0.2
+        // A smoke test must pass on a slow disk: two nodes carry 1,000 writes a second that take 250 ms each.
+        failoverConnections = 128
     }
 
     var runsScenarios: Bool { kind == .main || kind == .quick }
