@@ -1,5 +1,5 @@
-// Short LoadGen runs that check capacity and resource use: a steady load on topics with short retention, and dozens of
-// partitions whose nodes are killed. `STRATA_SOAK_SECONDS=300` makes the first a real soak test.
+// LoadGen runs that check capacity and resource use: a steady load on topics with short retention, and dozens of
+// partitions whose nodes are killed. The first takes five minutes, or `STRATA_SOAK_SECONDS`.
 import Foundation
 import TestSupport
 import Testing
@@ -7,7 +7,7 @@ import Testing
 extension ProcessTests {
     @Suite struct EnduranceTests {
         private static let soakSeconds =
-            ProcessInfo.processInfo.environment["STRATA_SOAK_SECONDS"].flatMap { Double($0) } ?? 20
+            ProcessInfo.processInfo.environment["STRATA_SOAK_SECONDS"].flatMap { Double($0) } ?? 300
 
         @Test func memoryFilesAndDiskStayFlatWhileRecordsComeAndGo() throws {
             let folder = try TemporaryFolder()
