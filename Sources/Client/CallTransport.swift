@@ -9,7 +9,7 @@ final class CallTransport: ClientTransport {
     typealias Connection = HTTP2ClientTransport.Posix
     typealias Bytes = Connection.Bytes
 
-    /// The most calls per connection. RFC 9113 asks servers to allow at least 100.
+    /// The calls at which a connection counts as full. RFC 9113 asks servers to allow at least 100.
     static let callsMax = 90
     /// The most connections to one server. When all are full, further calls are spread evenly.
     static let connectionsMax = 32

@@ -15,14 +15,14 @@ public struct ClientOptions: Hashable, Sendable {
     public var pingTimeout: Duration = .seconds(1)
     /// Largest message that is accepted from a server.
     public var responseBytesMax = 16 << 20
-    /// The largest record batch that a pipelined producer sends. A server ends the stream if a message is too long.
+    /// The largest batch or single record that a producer accepts. A server ends the stream if a message is too long.
     public var batchBytesMax = 16 << 20
     /// HTTP/2 flow-control window of each connection and stream.
     public var windowBytes = 8 << 20
 
     /// Whether key writes use a session, so that a write whose response was lost is retried and applied once.
     ///
-    /// Without a session, such a write fails with ``ClientError/Code/unknown``.
+    /// Without a session, such a write fails with ``ClientError/Code/unknown``, unless it is marked as idempotent.
     public var usesSessions = true
 
     /// The certificates for TLS; nil connects in plain text.

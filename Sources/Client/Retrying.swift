@@ -25,7 +25,7 @@ final class SentFlag: Sendable {
 }
 
 extension StrataClient {
-    /// The metadata key of a server's error code. A failure without it comes from the connection.
+    /// The metadata key of a server's error code. A failure without it is judged by its gRPC status.
     static let errorKey = "strata-error"
     static let leaderKey = "strata-leader-address"
 

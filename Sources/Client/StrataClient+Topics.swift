@@ -84,11 +84,13 @@ extension StrataClient {
     }
 
     /// Returns the named topics as one server sees them, or all topics if `names` is empty.
+    ///
+    /// It omits topics that the user may not see, and the internal topic unless it is named.
     public func topics(_ names: [String] = []) async throws(ClientError) -> [TopicInfo] {
         try await topics(names, until: newDeadline)
     }
 
-    /// Returns the named topics, or all topics, with each partition described by its leader.
+    /// Returns the same topics as ``StrataClient/topics(_:)``, with each partition described by its leader.
     ///
     /// It waits for elections in progress. When the request's time is nearly up, it returns without those leaders.
     public func describeTopics(_ names: [String] = []) async throws(ClientError) -> [TopicInfo] {

@@ -184,7 +184,7 @@ extension StrataClient {
     /// How long a closing client waits for its sessions to close.
     static let closeTimeout = Duration.seconds(1)
 
-    /// Sends one write until it is answered, in a session unless the options say otherwise.
+    /// Sends one write until it is answered, in a session unless it is idempotent or the options say otherwise.
     /// - Parameter attempt: sends it once.
     func once<Value: Sendable>(
         isIdempotent: Bool,
@@ -242,7 +242,7 @@ extension StrataClient {
         }
     }
 
-    /// Leases a sequence. Opens a session if all are full and none is being opened.
+    /// Leases a sequence. Opens a session, up to `sessionsMax`, if all are full and none is being opened.
     private func lease(until deadline: ContinuousClock.Instant) async throws(ClientError) -> WriteSessions.Lease {
         while true {
             switch sessions.step() {

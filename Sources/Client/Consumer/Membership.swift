@@ -9,7 +9,7 @@ internal import Synchronization
 final class Membership: Sendable {
     /// The fraction of a time-out that the client uses. The rest allows for clock drift.
     private static let safeShare = 0.9
-    /// The longest time between heartbeats. Partitions that others release arrive with the next heartbeat.
+    /// The longest pause after an accepted heartbeat. Partitions that others release arrive with the next heartbeat.
     private static let heartbeatIntervalMax = Duration.seconds(1)
     /// The pause before a failed heartbeat, read or commit is retried.
     private static let retryPause = Duration.milliseconds(100)
@@ -19,7 +19,7 @@ final class Membership: Sendable {
     private struct State {
         /// 0 while the member has not joined.
         var epoch: Int32 = 0
-        /// Commits run in order, so that an older commit never overwrites a newer one.
+        /// Commits run in order, so that an older one can't overwrite a newer one unless it arrives after its time-out.
         var lastCommit: Task<Void, any Error>?
     }
 

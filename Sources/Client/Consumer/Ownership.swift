@@ -288,7 +288,7 @@ final class Ownership: Sendable {
         }?.resume()
     }
 
-    /// Makes every later `next()` throw. The first error wins.
+    /// Makes every later `next()` throw, unless its task is cancelled. The first error wins.
     func fail(_ error: ClientError) {
         state.withLock { $0.failure = $0.failure ?? error }
         wakeTaker()

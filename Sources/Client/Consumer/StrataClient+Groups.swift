@@ -80,7 +80,8 @@ public struct GroupDetails: Hashable, Sendable {
 }
 
 extension StrataClient {
-    /// Lists all consumer groups, sorted by name. Asks one server after another until every coordinator has answered.
+    /// Lists the consumer groups that the user may see, sorted by name. Asks one server after another until every
+    /// coordinator has answered.
     /// - Throws: ``ClientError/Code/unavailable`` if a coordinator can't be reached in time.
     public func groups() async throws(ClientError) -> [GroupInfo] {
         let deadline = newDeadline
@@ -126,7 +127,7 @@ extension StrataClient {
             members: response.members.map { GroupMemberInfo($0) }, offsets: response.offsets.map { GroupOffset($0) })
     }
 
-    /// Returns a group's committed offsets; empty if it has committed nothing.
+    /// Returns a group's committed offsets in the topics that the user may see; empty if it has committed nothing.
     public func committedOffsets(of group: String) async throws(ClientError) -> [GroupOffset] {
         try await storedOffsets(of: group, until: newDeadline).map { GroupOffset($0) }
     }

@@ -3,8 +3,8 @@
 
 /// Chooses the partition of a record that names none.
 public enum Partitioner: Hashable, Sendable, CaseIterable {
-    /// Records with the same key go to the same partition: murmur2, as Kafka's clients do. Those without a key go as
-    /// with ``sticky``.
+    /// Records with the same key go to the same partition until partitions are added: murmur2, as Kafka's clients do.
+    /// Those without a key go as with ``sticky``.
     case keyHash
     /// Each record goes to the next partition, whatever its key.
     case roundRobin

@@ -60,7 +60,7 @@ public final class Producer: Sendable {
         (lanes, newLane) = AsyncStream.makeStream()
     }
 
-    /// Sends a record and waits until it is stored. If `partition` is nil, the partitioner chooses one.
+    /// Sends a record and waits for its acknowledgement. If `partition` is nil, the partitioner chooses one.
     /// - Throws: ``ClientError/Code/unknown`` when the record may or may not have been stored; every other code when it
     ///   certainly was not.
     @discardableResult
@@ -70,9 +70,9 @@ public final class Producer: Sendable {
         try await enqueue(record, to: topic, partition: partition).receipt
     }
 
-    /// Enqueues a record without waiting for the broker. If `partition` is nil, the partitioner chooses one.
+    /// Enqueues a record without waiting for its acknowledgement. If `partition` is nil, the partitioner chooses one.
     ///
-    /// Suspends while the producer holds ``ProducerOptions/bufferBytesMax`` bytes.
+    /// Suspends to look up the topic, and while the producer holds ``ProducerOptions/bufferBytesMax`` bytes.
     /// - Returns: the pending receipt. A failure goes unnoticed unless the caller awaits it.
     public func enqueue(
         _ record: OutgoingRecord, to topic: String, partition: UInt32? = nil
@@ -228,7 +228,8 @@ public final class Producer: Sendable {
 extension StrataClient {
     /// Runs `body` with a producer, and returns when every enqueued record has an outcome.
     ///
-    /// Cancelling the task ends the producer at once. Its pending records fail as `closed` or `unknown`.
+    /// Cancelling the task ends the producer, once a pending request for a producer id has ended. Its pending records
+    /// fail, usually as `closed` or `unknown`.
     public func withProducer<Value>(
         _ options: ProducerOptions = ProducerOptions(), isolation: isolated (any Actor)? = #isolation,
         _ body: (Producer) async throws -> Value

@@ -19,7 +19,7 @@ public struct ProducerOptions: Hashable, Sendable {
     /// How long a batch that is not full waits for more records. While one batch of a partition is under way the next
     /// one fills up anyway, so 0 makes large batches under load and small ones without it.
     public var linger = Duration.zero
-    /// The most bytes of records that are queued or in flight. Further senders wait.
+    /// The most bytes of records that are queued or in flight. Further senders wait. One record always fits.
     public var bufferBytesMax = 32 * 1024 * 1024
     /// Whether batches carry sequence numbers, so that the cluster stores a resent batch once.
     ///

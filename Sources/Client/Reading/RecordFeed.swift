@@ -72,7 +72,7 @@ final class RecordFeed: Sendable {
         }
     }
 
-    /// The next records; nil at the end, or when the task is cancelled.
+    /// The next records; nil at the end, or when the task is cancelled and the queue is empty.
     func next() async throws(ClientError) -> [IncomingRecord]? {
         while true {
             let (records, error, isOver, givers) = state.withLock { state in

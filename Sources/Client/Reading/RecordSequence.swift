@@ -27,7 +27,7 @@ public struct ReadOptions: Hashable, Sendable {
 /// The records of one topic, in order within each partition. Each iterator starts its own read.
 ///
 /// Throws ``ClientError/Code/offsetOutOfRange`` if the next records were removed; reading can resume at
-/// ``ClientError/nextOffset``. The sequence ends when its task is cancelled.
+/// ``ClientError/nextOffset``. If its task is cancelled, the sequence ends as soon as no record is buffered.
 public struct RecordSequence: AsyncSequence, Sendable {
     /// A record with its partition and offset.
     public typealias Element = IncomingRecord

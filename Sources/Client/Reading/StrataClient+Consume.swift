@@ -64,8 +64,8 @@ extension StrataClient {
     /// ``StrataClient/records(of:partitions:from:options:)``.
     ///
     /// `body` returns the next offset to read, or nil to stop. A broken stream resumes at that offset, on the current
-    /// leader. `latest` is resolved once, at the start. Without `follows`, the call returns at the high watermark; with
-    /// it, the call runs until `body` stops it or the task is cancelled.
+    /// leader or, if allowed, a follower. `latest` is resolved once, at the start. Without `follows`, the call returns
+    /// at the high watermark; with it, the call runs until `body` stops it or the task is cancelled.
     /// - Throws: the error of `body`; ``ClientError/Code/unavailable`` if no stream could be resumed within
     ///   ``ClientOptions/requestTimeout``; ``ClientError/Code/offsetOutOfRange`` with the offset to resume at.
     public func consumeBatches(

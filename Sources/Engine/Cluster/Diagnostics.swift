@@ -51,7 +51,7 @@ public final class Diagnostics: Sendable {
         case quorumFound = "quorum_found"
         /// The disk is nearly full: the node refuses commands that store data.
         case diskLow = "disk_low"
-        /// The disk is so full that the node also drops such entries as a follower.
+        /// The disk is so full that the node also drops such entries as a follower, unless they may use the reserve.
         case diskFull = "disk_full"
         /// There is room on the disk again.
         case diskHasRoom = "disk_has_room"

@@ -100,7 +100,7 @@ struct ConsumerMember: Hashable, Sendable {
         revocationDeadline = nil
     }
 
-    /// A static member leaves temporarily. Only the partitions in its target stay reserved.
+    /// A static member leaves temporarily. Only its assigned partitions that are in its target stay reserved.
     mutating func goAway() {
         isAway = true
         revoking = PartitionSet()

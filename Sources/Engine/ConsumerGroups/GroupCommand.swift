@@ -25,7 +25,7 @@ public enum GroupCommand: Hashable, Sendable {
     case classicLeave(ClassicLeave)
 }
 
-/// A heartbeat as in KIP-848. Nil means that a value has not changed since the last heartbeat.
+/// A heartbeat as in KIP-848. Nil for topics, assignor or partitions means no change since the last heartbeat.
 public struct GroupHeartbeat: Hashable, Sendable {
     /// The group.
     public var group: String

@@ -179,7 +179,8 @@ extension GroupCoordinator {
         }.sorted()
     }
 
-    /// Ids of all topics that groups read or keep offsets of, for a leader that looks for deleted ones.
+    /// Ids of all topics that groups keep offsets of or read with server-side assignment, for a leader that looks for
+    /// deleted ones.
     ///
     /// - Complexity: linear in offsets.
     public var topicIDs: Set<UInt64> {

@@ -12,14 +12,14 @@ public struct GroupSessions: Sendable {
 
     /// Extends a member's session.
     ///
-    /// Call it for every valid request, including a static member's temporary leave. Also call it while a classic join
-    /// or sync waits for its answer, because clients send no heartbeats then.
+    /// Call it for requests that keep a member alive, including a static member's temporary leave. Also call it while a
+    /// classic join or sync waits for its answer, because clients send no heartbeats then.
     public mutating func noteContact(_ name: GroupMemberName, sessionTimeoutMs: UInt32, time: UInt64) {
         ends[name] = time.after(sessionTimeoutMs)
     }
 
     /// The members to name as silent in the next ``GroupTick``, in order. They are named again until the coordinator
-    /// has removed them.
+    /// has removed them or their sessions are extended.
     ///
     /// - Complexity: linear in members.
     public mutating func silentMembers(in coordinator: GroupCoordinator, time: UInt64) -> [GroupMemberName] {

@@ -36,7 +36,7 @@ public struct WriteSequence: Hashable, Sendable {
 public struct SessionLimits: Hashable, Sendable {
     /// The maximum number of sessions in a cluster. A further session evicts the least recently used one.
     public var sessionsMax = 4096
-    /// The maximum number of answers kept per session. A further answer evicts the oldest one.
+    /// The maximum number of answers kept per session. A further answer evicts the one with the lowest sequence.
     public var answersMax = 64
     /// The idle time after which a session expires. The leader stamps the time, so it stops while there is none.
     public var idleMillisecondsMax: UInt64 = 3_600_000

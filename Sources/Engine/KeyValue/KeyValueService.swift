@@ -62,7 +62,7 @@ public protocol KeyValueService: AnyObject, Sendable {
     /// when more than ``SessionLimits/sessionsMax`` are open.
     func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
-    /// Opens a session whose client number names its owner, if there is one.
+    /// Opens a session whose client number names its owner, if there is one. The default implementation ignores it.
     func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
     /// Closes a session. Closing an unknown session succeeds.

@@ -9,7 +9,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     private let store: (any KeyValueStore)?
     private let blocking: any BlockingExecutor
 
-    /// Creates the service. `store` is nil while the group is out of service on this node.
+    /// Creates the service. `store` is nil if the group's files could not be opened on this node.
     public init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
         self.inbox = inbox
         self.store = store

@@ -7,7 +7,7 @@ public import SegmentedLog
 
 /// Checks that the files of a data folder are consistent with each other.
 public enum EvidenceCheck {
-    /// Returns one sentence per inconsistency; none if `directory` is not a node's data folder.
+    /// Describes the first inconsistency of each replica; empty if `directory` is not a node's data folder.
     ///
     /// `logs` is the result of `SegmentedLog.verifyAll(below:fileSystem:)` for that folder.
     public static func contradictions(

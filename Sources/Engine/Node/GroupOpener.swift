@@ -260,7 +260,7 @@ struct GroupOpener: Sendable {
         }
     }
 
-    /// Keeps a damaged folder under another name, which no topic can have.
+    /// Keeps a damaged folder under a name that no topic can have, or removes it if the most copies exist already.
     func setAside(_ folder: String) throws(NodeError) {
         do throws(SegmentedLogError) {
             let kept = try DamagedFolder.setAside(folder, fileSystem: fileSystem)

@@ -31,8 +31,8 @@ public final class Node {
         public var engine = StorageEngineKind.lsm
         /// The options of the storage engines.
         public var storage = StoreOptions()
-        /// The maximum number of partitions on this node; nil: no limit. Each keeps ``GroupBudget/descriptorsPerGroup``
-        /// descriptors open.
+        /// The maximum number of partitions on this node; nil: no limit. Each keeps at least
+        /// ``GroupBudget/descriptorsPerGroup`` descriptors open.
         public var partitionsMax: Int?
         /// This node's rack, if any, for replica placement.
         public var rack: String?

@@ -98,7 +98,7 @@ struct ReplicaNames: Hashable, Sendable {
     }
 
     /// Finds a replica by its title or its stem.
-    /// - Throws: ``NodeError/refused(replica:why:)`` when this node has nothing of that name.
+    /// - Throws: ``NodeError/refused(replica:why:)`` when neither the controller's state nor a file has that name.
     static func find(
         _ name: String, in directory: String, fileSystem: any FileSystem
     ) throws(NodeError) -> ReplicaNames {

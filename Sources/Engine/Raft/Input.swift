@@ -33,7 +33,7 @@ public enum Input: Hashable, Sendable {
     /// Entries that a ``LogReader`` reported as pending are in memory now: peers that waited can be served. Not needed
     /// for proposed entries: those are read from ``Ready/entries`` until the host has drained them.
     case entriesAvailable
-    /// Start an election now (PreVote first).
+    /// Start an election now (PreVote first, where needed), if this member may campaign.
     case campaign
     /// The connection to the leader is gone: stop trusting its lease and start PreVote soon.
     case forgetLeader
@@ -42,9 +42,9 @@ public enum Input: Hashable, Sendable {
     /// A message to this peer was lost for sure.
     case unreachable(NodeID)
     /// The transfer asked for by ``Ready/snapshotsNeeded`` is over: the peer installed the snapshot up to `index`, or
-    /// it failed (0). Must follow every request, however late, or the peer gets nothing more in this leadership.
+    /// it failed (0). Must follow every request, however late, or the peer may get no more entries in this leadership.
     case snapshotFinished(NodeID, index: LogIndex)
-    /// The node's own disk is stuck: a leader gives up.
+    /// The node's own disk is stuck: a leader gives up, unless it is the sole voter.
     case storageStalled
 }
 

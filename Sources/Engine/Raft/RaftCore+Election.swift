@@ -302,8 +302,8 @@ extension RaftCore {
         broadcastAppend(reader, &ready)
     }
 
-    /// Handles a broken link to the leader. A false alarm is harmless: members in contact with the leader refuse to
-    /// vote.
+    /// Handles a broken link to the leader. With PreVote and CheckQuorum a false alarm is harmless: members in contact
+    /// with the leader refuse to vote.
     mutating func forgetLeader(_ ready: inout Ready) {
         guard role == .follower, leader != nil else { return }
         becomeFollower(term, leader: nil, &ready)
@@ -318,7 +318,7 @@ extension RaftCore {
         resign(&ready)
     }
 
-    /// Ends a candidacy or leadership. A leader asks its best follower to take over.
+    /// Ends a candidacy or leadership. A leader asks its best follower to take over, if it has all committed entries.
     mutating func resign(_ ready: inout Ready) {
         if role == .leader, let successor = mostCompletePeer, progress[successor].match >= commitIndex {
             // This TimeoutNow names no log end: the leadership ends here, so the message can't become stale.

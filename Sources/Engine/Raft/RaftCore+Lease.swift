@@ -61,7 +61,7 @@ extension RaftCore {
     }
 
     /// Whether this voter must still refuse other candidates: for one loss time after its last contact with a leader,
-    /// whatever happens meanwhile. A restart forgets that contact, so startup also counts as one.
+    /// except in a leadership transfer. A restart forgets that contact, so startup also counts as one.
     var isPromised: Bool { settings.leaseReads && promiseElapsed < settings.lossTicks }
 
     mutating func leaseRead(context: UInt64, _ ready: inout Ready) {

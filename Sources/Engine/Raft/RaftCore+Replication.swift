@@ -82,9 +82,9 @@ extension RaftCore {
         return true
     }
 
-    /// Adds the newest entries to the append that the host has not drained yet: the proposals of one turn leave as one
-    /// message to each member, and come back as one acknowledgement. Only if that append is the last message to the
-    /// member, so that nothing overtakes it.
+    /// Adds the newest entries to the append that the host has not drained yet: the proposals of one turn, up to
+    /// `appendBytesMax`, leave as one message to each member, and come back as one acknowledgement. Only if that append
+    /// is the last message to the member, so that nothing overtakes it.
     private mutating func extendUndrained(_ slot: Int, _ ready: inout Ready) -> Bool {
         let next = progress[slot].next
         guard progress[slot].state == .replicate, next <= lastIndex, let undrained = ready.entries.first?.index,
@@ -123,7 +123,8 @@ extension RaftCore {
         return nil
     }
 
-    /// Headers from `first` on, at most `bytesMax`: from `ready` where the host has not drained them yet.
+    /// Headers from `first` on, at least one and otherwise at most `bytesMax`: from `ready` where the host has not
+    /// drained them yet.
     private func readEntries<Log: LogReader>(
         from first: LogIndex, bytesMax: Int, _ reader: borrowing Log, _ ready: borrowing Ready
     ) -> LogRead {

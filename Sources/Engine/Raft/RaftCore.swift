@@ -25,7 +25,7 @@ public struct RaftCore: Hashable, Sendable {
         ///
         /// A follower that hears no leader for a time drawn from `[lossTicks, 2 * lossTicks)` starts an election; a
         /// leader that hears no quorum for this long steps down; votes are refused for this long after hearing a
-        /// leader.
+        /// leader, except in a leadership transfer.
         public var lossTicks = 15
         /// Delay before the next try after a lost or split election; doubles with each further try, three times at most
         /// and up to the loss time.
@@ -36,8 +36,8 @@ public struct RaftCore: Hashable, Sendable {
         public var heartbeatTicks = 5
         /// Whether the leader announces a commit as soon as a member has no appends in flight.
         ///
-        /// If false, members learn of it with the next entries or tick. That saves a message per commit in groups that
-        /// are read at the leader.
+        /// If false, members learn of it with the next entries or tick, except during a membership change. That saves a
+        /// message per commit in groups that are read at the leader.
         public var announcesCommits = true
         /// How long a member does not campaign after ``Input/storageStalled``.
         public var stallTicks = 100
@@ -51,7 +51,7 @@ public struct RaftCore: Hashable, Sendable {
         public var uncommittedBytesMax = 256 << 20
         /// Reads that wait for confirmation; more are dropped at once.
         public var readsPendingMax = 4096
-        /// Ticks after which a read that was forwarded to the leader without an answer is dropped.
+        /// Ticks after which an unanswered read that was forwarded to the leader is dropped; at least the loss time.
         public var readForwardTicks = 15
         /// Whether a member checks that it could win before it raises its term (PreVote, thesis §9.6).
         public var preVote = true
@@ -59,8 +59,8 @@ public struct RaftCore: Hashable, Sendable {
         public var checkQuorum = true
         /// Whether lease reads are allowed. It must be equal on all members and needs `checkQuorum`.
         ///
-        /// Members then refuse to vote for one loss time after leader contact or startup, even if the link to the
-        /// leader breaks. This slows failover.
+        /// Except in a leadership transfer, members then refuse to vote for one loss time after leader contact or
+        /// startup, even if the link to the leader breaks. This slows failover.
         public var leaseReads = false
         /// Extra ticks that this member waits before its first try of an election. `ClusterHost` leaves it at 0.
         public var priorityDelayTicks = 0
@@ -72,7 +72,7 @@ public struct RaftCore: Hashable, Sendable {
     }
 
     /// Election timeouts adapted to the network. They may differ between members and are never shorter than in
-    /// ``Settings``. Leases and promises always use the settings.
+    /// ``Settings``. Read leases and their promises always use the settings.
     public struct Pace: Hashable, Sendable {
         /// As ``Settings/lossTicks``, for elections and for the check of the quorum.
         public var lossTicks: Int
@@ -302,7 +302,7 @@ public struct RaftCore: Hashable, Sendable {
         return progress[slot].state == .probe
     }
 
-    /// Bytes of entries that this leader sent and that nobody acknowledged yet, summed over the members.
+    /// Bytes of entries that this leader sent and that are unacknowledged, summed over the members, without probes.
     public var bytesInFlight: Int { progress.reduce(0) { $0 + $1.window.bytes } }
 
     /// Handles one event and adds what follows from it to `ready`.
@@ -378,7 +378,7 @@ public struct RaftCore: Hashable, Sendable {
         leaveJointIfDue(reader, &ready)
     }
 
-    /// Resets all timers, for state searches in which an election may start at any moment.
+    /// Resets the election and heartbeat timers, for state searches in which an election may start at any moment.
     package mutating func forgetTime() {
         random = SplitMix64(seed: 0)
         electionElapsed = 0

@@ -49,7 +49,7 @@ public struct EntryHeader: Hashable, Sendable {
     }
 }
 
-/// The state that must be durable before any message reveals it (paper figure 2, "persistent state").
+/// The state that must be durable before a vote or an append response is sent (paper figure 2, "persistent state").
 public struct HardState: Hashable, Sendable {
     /// The member's current term.
     public var term: Term

@@ -50,7 +50,7 @@ struct RecordCheck {
         return true
     }
 
-    /// A varint of at most three bytes; nil when it is longer or cut off.
+    /// A varint of at most three bytes; nil when it is longer, or fewer than three bytes are left.
     @inline(__always)
     private static func short(_ window: UnsafeRawBufferPointer, _ place: inout Int) -> Int? {
         guard place <= window.count - 3 else { return nil }

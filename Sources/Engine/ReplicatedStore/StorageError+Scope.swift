@@ -4,7 +4,7 @@ import FileIO
 public import Storage
 
 extension StorageError {
-    /// The extent of the failure: a damaged or unreadable file stops the group; a failed write stops the node.
+    /// The extent of the failure: a damaged or missing file or a failed read stops the group; a failed write, the node.
     public var scope: FailureScope {
         switch self {
         case .io(let error):

@@ -1,6 +1,6 @@
-// Stores a member's term and vote before any message reveals them. Also stores the commit index and how far the log is
-// durable, so that recovery can detect a log that lost its end. Two slots in separate sectors are written in turn, so a
-// torn write leaves the older slot intact. A file without a valid slot is corrupt: a term is never guessed.
+// Stores a member's term and vote before the vote is sent. Also stores the commit index and how far the log is durable,
+// so that recovery can detect a log that lost its end. Two slots in separate sectors are written in turn, so a torn
+// write leaves the older slot intact. A file without a valid slot is corrupt: a term is never guessed.
 import CEngine
 public import FileIO
 import Synchronization
@@ -88,7 +88,7 @@ public final class HardStateFile: Sendable {
         state = Mutex(State(newest: newest, isSettled: isSettled))
     }
 
-    /// Opens the file, creating it when it is missing; its name is durable on return.
+    /// Opens the file, creating it when it is missing; a new file's name is durable on return.
     ///
     /// The caller decides whether the file may be missing; see ``HardStateFile/exists(path:fileSystem:)``. An empty
     /// file is corrupt, because the file is complete before it gets its name.

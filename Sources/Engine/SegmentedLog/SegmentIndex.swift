@@ -113,7 +113,7 @@ extension SegmentIndex {
         return bytes
     }
 
-    /// Decodes an index file; nil when anything about it is not exactly right, since it can be rebuilt.
+    /// Decodes an index file; nil when it is damaged, implausible or another segment's, since it can be rebuilt.
     static func decode(_ bytes: [UInt8], head: LogEnd) -> (index: SegmentIndex, logBytes: UInt64, end: LogEnd)? {
         let entryRoom = bytes.count - headerBytes - footerBytes
         guard entryRoom >= 0, entryRoom % entryBytes == 0 else { return nil }

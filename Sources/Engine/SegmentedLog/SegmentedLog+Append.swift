@@ -4,7 +4,7 @@ public import FileIO
 import Synchronization
 
 extension SegmentedLog {
-    /// Appends a batch that continues the log.
+    /// Appends a batch that continues the log. An empty batch does nothing, not even a sync.
     ///
     /// With `.power` the batch and everything before it is durable when this returns; with `.process` it survives a
     /// crash of the process, and ``sync()`` makes it durable. Checks that index, term and offset continue the log

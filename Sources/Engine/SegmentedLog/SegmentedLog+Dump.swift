@@ -25,7 +25,7 @@ extension SegmentedLog {
         public var fault: String?
     }
 
-    /// Checks every frame of the segment at `path`, lists the first `limit` frames and counts the others.
+    /// Checks the segment at `path` up to its first bad frame, lists the first `limit` frames and counts the others.
     /// - Throws: only I/O errors. The result reports damage.
     public static func dump(
         segment path: String, fileSystem: any FileSystem, limit: Int

@@ -92,7 +92,7 @@ extension SegmentedLog {
         return byIndex.findings.count < byOffset.findings.count ? byIndex : byOffset
     }
 
-    /// Checks every frame and every index file of a log that is not open.
+    /// Checks the frames and index files of a log that is not open, each segment up to its first bad frame.
     /// - Complexity: O(bytes of the log).
     public static func verify(
         directory: String, fileSystem: any FileSystem, options: Options = Options()

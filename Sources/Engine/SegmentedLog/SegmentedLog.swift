@@ -164,7 +164,7 @@ public final class SegmentedLog: Sendable {
     /// The state of the log when it was opened.
     public let recovery: Recovery
     let state: Mutex<State>
-    /// Held during each change, so that a second writer waits instead of tearing the log.
+    /// Held during each change except a trim, so that a second writer waits instead of tearing the log.
     let writer: Mutex<WriterState>
     /// Held while segments are removed. Lock order: `writer` first. Holds the segment that a failed trim has dropped
     /// from the state but may have left on disk.

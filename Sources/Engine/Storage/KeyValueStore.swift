@@ -91,7 +91,7 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// little more than a flush.
     func export(to target: String) throws(StorageError) -> StoreExport
 
-    /// Runs one step of background maintenance; returns false if there was nothing to do.
+    /// Runs one step of background maintenance; returns false if none is due, or compaction is postponed or paused.
     ///
     /// Call it from a background thread or the simulator until it returns false.
     func performMaintenance() throws(StorageError) -> Bool

@@ -22,7 +22,7 @@ public enum StorageError: Error, Hashable, Sendable {
     case invalidBatch(String)
     /// A log entry was applied again or out of order.
     case staleEntry(index: UInt64, applied: UInt64)
-    /// The store was closed, or an earlier write left the disk's content unknown. Reads go on, writes don't.
+    /// The store was closed, or an earlier failure stopped writing. Reads go on, writes don't.
     case readOnly(String)
     /// The allocator has no memory left.
     case outOfMemory(String)

@@ -28,7 +28,7 @@ struct DiskControl: Sendable {
         }
     }
 
-    /// The file says `low`: all calls succeed, but the disk reports no free space.
+    /// The file says `low`: no failure is injected, but the disk reports no free space.
     var isNearlyFull: Bool { word() == "low" }
 
     private func word() -> String {

@@ -14,7 +14,7 @@ public struct DiskFault: Sendable, Hashable, CustomStringConvertible {
         case slow = "disk-slow"
         /// Writes and reservations fail (ENOSPC) once this process has written or reserved `amount` MiB.
         case full = "disk-full"
-        /// Every call from number `amount` on fails (EIO).
+        /// Every call from number `amount` on fails (EIO), except `space` and `map`.
         case error = "disk-error"
         /// Sync or durable write number `amount` fails (EIO), once.
         case syncFailure = "sync-failure"

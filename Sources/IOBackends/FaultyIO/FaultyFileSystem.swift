@@ -30,7 +30,7 @@ final class FaultClock: Sendable {
         state = Mutex(State(random: SeededRandom(seed: seed)))
     }
 
-    /// Runs before each call, and sleeps or throws if the fault strikes.
+    /// Runs before each call except `space` and `map`, and sleeps or throws if the fault strikes.
     /// - Parameters:
     ///   - bytes: the disk space that the call uses.
     ///   - isSync: whether the call promises durability.

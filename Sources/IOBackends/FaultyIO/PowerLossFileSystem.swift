@@ -28,14 +28,14 @@ final class PowerLossFileSystem: FileSystem {
     /// The end of a process is a power cut here.
     let powerCycle = UInt64.random(in: 1...(.max))
 
-    /// - Parameter folder: holds the scratch folder, on the data's device. Unsynced files of an earlier process are
-    ///   removed at the first lock, which proves that the process is dead.
+    /// - Parameter folder: holds the scratch folder, on the data's device. A lock proves that an earlier process is
+    ///   dead, and removes its unsynced files unless this process has already used the scratch folder.
     init(_ base: any FileSystem, folder: String) {
         self.base = base
         scratch = Self.normal(folder + "/" + Self.scratchName)
     }
 
-    /// One spelling for each path, since names are compared.
+    /// Drops `.` and extra slashes, since names are compared. Does not resolve `..` or symbolic links.
     private static func normal(_ path: String) -> String {
         let joined = path.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
         return path.hasPrefix("/") ? "/" + joined : joined.isEmpty ? "." : joined
@@ -232,7 +232,7 @@ final class PowerLossFileSystem: FileSystem {
     }
 
     /// Applies one folder's pending name changes to the real disk. A file moves away before another takes its name, so
-    /// a kill in between leaves old or new names. Only a cycle of renames goes through the scratch folder.
+    /// a kill in between leaves old or new names. A file whose new name stays occupied waits in the scratch folder.
     private func settle(_ folder: String, _ names: inout Names) throws(FileIOError) {
         var open = names.entries.keys.filter { directory(of: $0) == folder && names.entries[$0]?.isDurable == false }
             .sorted()

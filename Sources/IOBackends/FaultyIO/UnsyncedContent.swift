@@ -112,7 +112,8 @@ struct UnsyncedContent {
         size = newSize
     }
 
-    /// Reserves blocks in the real file at once: an unsynced reservation may survive a real power cut too.
+    /// Reserves blocks in the real file at once: an unsynced reservation may survive a real power cut too. While a
+    /// truncation is unsynced, only the size in memory grows.
     mutating func reserve(at position: UInt64, count: UInt64) throws(FileIOError) {
         let end = position + count
         if visibleBase == baseSize {

@@ -27,11 +27,11 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
         case readOnly
         /// No file descriptor is left (EMFILE, ENFILE).
         case tooManyOpenFiles
-        /// Another process holds the lock.
+        /// The lock is already held, by another process or by this one.
         case locked
         /// The device failed (EIO). Final for this file.
         case device
-        /// Any other errno.
+        /// Any other errno, or another error that the backend made itself.
         case other
     }
 

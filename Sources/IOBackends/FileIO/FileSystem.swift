@@ -152,7 +152,7 @@ public protocol File: AnyObject, Sendable {
     /// - Parameters:
     ///   - position: a multiple of ``FileCaching/alignmentBytes``.
     ///   - count: the number of bytes to map.
-    ///   - isFilledSoon: faults all pages in at once, for writing.
+    ///   - isFilledSoon: asks the kernel to fault all pages in at once, for writing.
     /// - Returns: nil when the backend or the file system can't do this safely: use writes.
     func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)?
 }

@@ -1,7 +1,7 @@
 // The faults and the counters of the simulated disk.
 public import FileIO
 
-/// Counts the calls on a simulated disk, including failed ones.
+/// Counts the calls on a simulated disk, including failed ones, unless a dead or read-only handle refused them.
 public struct SimulatedCounters: Hashable, Sendable {
     /// The number of times that a file was opened.
     public var opens = 0
@@ -71,7 +71,7 @@ struct SimulatedFaults: Sendable {
     var calls: [SimulatedCall]?
     /// Bytes that all files together may have; nil for no limit.
     var capacityBytes: Int?
-    /// Each call fails (EIO) with a chance of one in this many; 0 for none.
+    /// Each call except `space` and `map` fails (EIO) with a chance of one in this many; 0 for none.
     var failsOneIn = 0
     /// Each read flips one bit of the medium under it with a chance of one in this many; 0 for none.
     var flipsOneIn = 0

@@ -73,7 +73,7 @@ public final class SimulatedFileSystem: FileSystem {
 
     /// Cuts the power during change number `count` from now (a write, sync, truncation or name change).
     ///
-    /// That change and all later calls fail until ``SimulatedFileSystem/crash()``.
+    /// That change and later reads and changes fail until ``SimulatedFileSystem/crash()``.
     public func cutPower(afterChanges count: Int) {
         disk.state.withLock { $0.faults.changesLeft = count }
     }
@@ -102,12 +102,12 @@ public final class SimulatedFileSystem: FileSystem {
 
     /// Silently shifts the next write to a path with this suffix by `sectors`, which may be negative.
     ///
-    /// A crash clears this fault, like all others.
+    /// A crash clears this fault, like all other pending ones.
     public func misdirectNextWrite(pathSuffix: String = "", bySectors sectors: Int) {
         disk.state.withLock { $0.faults.misdirected = (pathSuffix, sectors) }
     }
 
-    /// Makes each call fail (EIO) with a chance of one in `calls`; 0 turns this off.
+    /// Makes each call except `space` and `map` fail (EIO) with a chance of one in `calls`; 0 turns this off.
     public func failAnyCall(oneIn calls: Int) {
         disk.state.withLock { $0.faults.failsOneIn = calls }
     }

@@ -72,7 +72,7 @@ struct SimulatedNode: Sendable {
             : min(dirtyBounds.lowerBound, sectors.lowerBound)..<max(dirtyBounds.upperBound, sectors.upperBound)
     }
 
-    /// Makes the size and every sector durable.
+    /// Makes the size and every dirty sector durable.
     mutating func sync() {
         syncSize()
         for sector in dirtyBounds where dirty[sector] { syncSector(sector) }

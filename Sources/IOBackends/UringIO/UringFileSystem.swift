@@ -8,7 +8,7 @@ import Synchronization
 
 /// How operations are divided between the ring and system calls.
 public struct UringOptions: Sendable, Hashable {
-    /// The smallest batch that uses the ring. 1 sends every read, write and sync through the ring.
+    /// The smallest batch that uses the ring. With 1, single reads, writes and syncs use it too.
     public var batchMin = 2
     /// The most requests that one batch keeps in flight, from 1 to 256.
     public var inFlightMax = 128
@@ -35,7 +35,7 @@ public final class UringFileSystem: FileSystem {
         self.options = options
     }
 
-    /// Always true: the operations of a batch are in flight together.
+    /// Always true: on a ring, the operations of a batch are in flight together.
     public var batchesGain: Bool { true }
     /// The first 64 bits of Linux's boot id; 0 if the id can't be read.
     public var powerCycle: UInt64 { posix.powerCycle }

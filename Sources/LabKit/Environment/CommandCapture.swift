@@ -15,8 +15,8 @@ public enum CommandCapture {
     static let outputBytesMax = 1 << 20
 
     /// Runs `arguments[0]`, found through PATH, with no input and errors discarded.
-    /// - Returns: nil when the program could not be started, printed more than 1 MiB, or was not done after
-    ///   `deadlineSeconds` (it is killed then).
+    /// - Returns: nil when the program could not be started, printed more than 1 MiB, or still had its output open
+    ///   after `deadlineSeconds` (it is killed then).
     public static func run(_ arguments: [String], deadlineSeconds: Double = 10) -> Output? {
         guard let (pid, descriptor) = spawn(arguments) else { return nil }
         defer { close(descriptor) }

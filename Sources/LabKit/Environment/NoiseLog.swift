@@ -85,7 +85,7 @@ public struct NoiseLog: Sendable {
     private var sink: UInt64 = 1
 
     /// Starts recording noise.
-    /// - Parameter processes: the run's live children. This process and its exited children always count as its own.
+    /// - Parameter processes: the run's live children. This process and its reaped children always count as its own.
     public init(processes: [Int32] = []) {
         counters = .read()
         ownSeconds = Self.userSeconds(of: processes)
@@ -115,7 +115,7 @@ public struct NoiseLog: Sendable {
             memoryStall: max(0, new.memoryStallSeconds - old.memoryStallSeconds) / max(seconds, 1e-9))
     }
 
-    /// Returns one check for each kind of noise.
+    /// Returns one check for each kind of noise, or none before a measurement was recorded.
     /// - Parameter knowsServers: false if local servers may not be children of this run. Their CPU time would look like
     ///   another program's, so that check is omitted.
     public func checks(knowsServers: Bool) -> [Check] {
@@ -142,7 +142,7 @@ public struct NoiseLog: Sendable {
             voidsRun: value > rule.voiding)
     }
 
-    /// User time of this process, of its children that have ended, and of `processes`.
+    /// User time of this process, of its reaped children, and of `processes`.
     private static func userSeconds(of processes: [Int32]) -> Double {
         var total = 0.0
         for who in [RUSAGE_SELF, RUSAGE_CHILDREN] {

@@ -120,7 +120,7 @@ public struct GroupChecker: Sendable {
         for (partition, claim) in open { claims[partition, default: []].append(claim) }
     }
 
-    /// A description of each violation; empty if the logs are consistent.
+    /// Descriptions of the violations found; empty if the logs are consistent.
     public var violations: [String] {
         claims.keys.sorted().flatMap { sharedTimes(of: $0) } + commits.keys.sorted().flatMap { lostOffsets(of: $0) }
     }

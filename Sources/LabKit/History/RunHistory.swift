@@ -121,8 +121,8 @@ public enum RunHistory {
         guard write(file, bytes, bytes.count) == bytes.count else { throw LabError("write", path, errno: errno) }
     }
 
-    /// Renders history.om, with one sample per measure and valid run. Values unique to a run are not labels, so a new
-    /// run adds samples instead of series.
+    /// Renders history.om, with one sample per valid run and measure, except the median gap. Values unique to a run are
+    /// not labels, so a new run adds samples instead of series.
     public static func openMetrics(_ entries: [HistoryEntry]) -> String {
         var text = OpenMetricsText()
         let rate = "loadgen_throughput_operations_per_second"

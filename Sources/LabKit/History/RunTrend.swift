@@ -43,7 +43,7 @@ public enum RunTrend {
     /// Older runs of a series are not looked at.
     static let runsMax = 200
 
-    /// Returns all changes, newest first.
+    /// Returns the changes in the last 200 valid runs of each series, newest first.
     ///
     /// `metric` selects the measures whose name contains it. Nil selects rates, 99th percentiles and the longest gap.
     public static func changes(_ entries: [HistoryEntry], metric: String? = nil) -> [TrendChange] {

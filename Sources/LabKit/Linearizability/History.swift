@@ -78,7 +78,7 @@ public struct KeyOperation: Hashable, Sendable {
     /// True for unanswered reads and for operations that were never applied. Neither constrains the history.
     var tellsNothing: Bool { outcome == .notApplied || (isRead && effectiveEnd == nil) }
 
-    /// The values that the answer proves were in the key. Some operation must have written them.
+    /// Values that the answer proves were in the key. Some write, append or increment must have produced them.
     var valuesSeen: [UInt64] {
         guard effectiveEnd != nil else { return [] }
         switch action {
@@ -90,7 +90,7 @@ public struct KeyOperation: Hashable, Sendable {
         }
     }
 
-    /// The value that it may have put into the key.
+    /// The value that it may have put into the key; nil for an increment.
     var valueWritten: UInt64? {
         switch action {
         case .write(let value), .append(let value, _): return value

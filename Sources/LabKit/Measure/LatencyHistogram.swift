@@ -24,10 +24,10 @@ public struct LatencyHistogram: Sendable {
     private var histogram: Histogram<UInt64>
     /// The number of recorded values.
     public private(set) var count: UInt64 = 0
-    /// The exact maximum in nanoseconds; 0 while empty.
+    /// The maximum in nanoseconds, exact unless the histogram was decoded; 0 while empty.
     public private(set) var maximum: UInt64 = 0
     private var smallest: UInt64 = .max
-    /// The exact sum in nanoseconds.
+    /// The sum in nanoseconds, exact unless the histogram was decoded.
     public private(set) var sum: UInt64 = 0
 
     /// Creates an empty histogram.
@@ -39,7 +39,7 @@ public struct LatencyHistogram: Sendable {
             numberOfSignificantValueDigits: resolution == .fine ? .three : .two)
     }
 
-    /// The exact minimum in nanoseconds; 0 while empty.
+    /// The minimum in nanoseconds, exact unless the histogram was decoded; 0 while empty.
     public var minimum: UInt64 { count == 0 ? 0 : smallest }
 
     /// The mean in nanoseconds; 0 while empty.

@@ -93,7 +93,7 @@ public struct FailoverResult: Codable, Hashable, Sendable {
     public var isCensored: Bool { trials.contains(where: \.censored) }
 }
 
-/// The result of reading back all acknowledged writes.
+/// The result of reading back the acknowledged writes that a run tracked.
 public struct VerificationResult: Codable, Hashable, Sendable {
     /// The number of keys checked.
     public var keysChecked: UInt64

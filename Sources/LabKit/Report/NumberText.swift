@@ -37,7 +37,7 @@ public enum NumberText {
         return fixed(value, zeros + 2)
     }
 
-    /// Formats a number with exactly `digits` digits after the point.
+    /// Formats a number with `digits` digits after the point. Returns `–` for NaN and for magnitudes from 10¹⁵ on.
     public static func fixed(_ value: Double, _ digits: Int) -> String {
         guard value.isFinite, abs(value) < 1e15 else { return "–" }
         var scale = 1.0

@@ -28,7 +28,8 @@ public enum RunFiles {
     /// Regenerates the files of a stored run.
     ///
     /// An existing run.json and run.prom are kept: the run may be replacing them right now, and run.prom may hold
-    /// families that the report lacks. Their checksums are kept too. A run without checksums gets none.
+    /// families that the report lacks. Their checksums are kept too. A run without checksums gets them only if both
+    /// files are missing.
     /// - Returns: the paths written.
     public static func writeAgain(_ report: RunReport, folder: String) throws(LabError) -> [String] {
         let kept = ["run.json", "run.prom"].filter { FileManager.default.fileExists(atPath: folder + "/" + $0) }

@@ -42,7 +42,7 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var identity: RunIdentity
     /// The machine, toolchain and commit of LoadGen.
     public var environment: RunEnvironment
-    /// The build of external servers; nil if LoadGen started the servers, which then share its build.
+    /// The build that an external cluster reports; nil for other targets.
     public var servers: ServerBuild?
     /// The disk's own time for a durable write, if measured.
     public var floor: DiskFloor?

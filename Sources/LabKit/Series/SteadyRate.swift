@@ -11,7 +11,7 @@ extension RunSeries {
     /// - Parameters:
     ///   - scenarios: the measured scenarios.
     ///   - warmupSeconds: the time to ignore at the start of each scenario.
-    /// - Returns: nil if every scenario was too short to show a trend.
+    /// - Returns: nil if no such scenario has enough intervals and a median rate above zero.
     public func steadyRate(of scenarios: [ScenarioResult], after warmupSeconds: Double) -> Check? {
         var worst: (scenario: String, share: Double)?
         for result in scenarios where result.loop != .inProcess {

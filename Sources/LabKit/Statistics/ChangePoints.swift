@@ -23,7 +23,7 @@ public enum ChangePoints {
     /// The number of random permutations. A split counts if it scores higher than all of them: p ≤ 0.005.
     private static let orders = 199
 
-    /// Returns all changes, in order. Detecting one reliably takes about fourteen values or more.
+    /// Returns the significant changes, in order. Detecting one reliably takes about fourteen values or more.
     /// - Parameters:
     ///   - values: the series; all values must be positive.
     ///   - leastEffect: the smallest relative change to report, as a fraction.

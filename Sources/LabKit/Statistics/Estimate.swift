@@ -9,8 +9,8 @@ public struct Estimate: Codable, Hashable, Sendable {
     public var low: Double
     /// The upper end of the interval.
     public var high: Double
-    /// The confidence level, as a fraction. Where only discrete levels exist, as with ranks, it is the lowest one at or
-    /// above the requested level.
+    /// The confidence level, as a fraction. Where only discrete levels exist, as with ranks, it may exceed the
+    /// requested level.
     public var confidence: Double
 
     /// Creates an estimate from computed values.

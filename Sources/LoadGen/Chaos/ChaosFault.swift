@@ -6,7 +6,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     case kill
     /// SIGTERM.
     case graceful
-    /// SIGSTOP. The catch-up traffic of a paused follower is counted.
+    /// SIGSTOP. Behind the proxy, the catch-up traffic of a paused follower is counted.
     case pause
     /// Simulates dropped packets: connections stay open and silent, and resume when TCP would retransmit.
     case partition
@@ -19,7 +19,7 @@ enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     /// A node is cut off for long; soon after it is back, another one is, so that the healed links have to carry the
     /// quorum.
     case longCut = "long-cut"
-    /// All traffic to and from a node is delayed.
+    /// The traffic between a node and its peers is delayed.
     case slowLinks = "slow-links"
     /// All links have delay, jitter and retransmissions.
     case lossyLinks = "lossy-links"

@@ -19,7 +19,7 @@ struct ChaosStep: Hashable, Sendable {
     }
 }
 
-/// An endless plan. Each round holds every kind of step once, in an order of its own.
+/// An endless plan. Each round holds every step of the chosen faults once, in an order of its own.
 struct ChaosSchedule: Sendable {
     private typealias Kind = (fault: ChaosFault, target: ChaosTarget)
 

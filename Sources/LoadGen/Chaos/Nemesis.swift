@@ -13,7 +13,7 @@ struct Nemesis {
     /// The faults so far, including one from which the cluster did not recover.
     private(set) var spans: [FaultSpan] = []
 
-    /// Time limit for each recovery step after a fault.
+    /// Time limit for each wait for a leader, a catch-up or a membership change.
     static let recoverySeconds = 30.0
     private static let slowLinkNanoseconds: UInt64 = 30_000_000
     private static let resetsPerMillion = 20_000
@@ -218,7 +218,8 @@ struct Nemesis {
             + (restored ? "" : ", and the file has changed since")
     }
 
-    /// Undoes every fault and reaps nodes that have exited. `recover(after:)` restarts them.
+    /// Undoes network, disk and clock faults and pauses. Reaps disturbed nodes that have exited, and kills those that
+    /// have failed or don't answer. `recover(after:)` restarts them.
     private func heal() throws(LoadGenError) {
         try cluster.network.heal()
         for index in cluster.nodes.indices {

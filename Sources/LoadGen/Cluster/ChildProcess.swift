@@ -16,7 +16,7 @@ final class ChildProcess: Sendable {
     let pid: pid_t
     private let reaped = Mutex<Status>(.running)
 
-    /// Every child that is not reaped yet, for the signal thread.
+    /// Every `ChildProcess` that is not reaped yet, for the signal thread.
     private static let alive = Mutex<[pid_t]>([])
     /// Part of util-linux: sets the parent-death signal and execs.
     private static let setpriv = "/usr/bin/setpriv"
@@ -129,7 +129,7 @@ final class ChildProcess: Sendable {
         return false
     }
 
-    /// Sends SIGKILL to all children, for an emergency exit.
+    /// Sends SIGKILL to every `ChildProcess`, for an emergency exit.
     static func killAll() {
         alive.withLock { alive in
             for pid in alive { _ = kill(pid, SIGKILL) }

@@ -61,8 +61,8 @@ final class DataClaim {
         }
     }
 
-    /// Kills the processes of dead runs in `parent` and removes their data.
-    /// - Returns: one message for each dead run.
+    /// Kills the processes of dead runs in `parent` and removes their data, unless a run asked to keep it.
+    /// - Returns: one message for each dead run that had written its claim.
     static func clear(_ parent: String) -> [String] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? []
         return names.filter { $0.hasSuffix(suffix) && $0 != suffix }.sorted().compactMap { name in
@@ -97,7 +97,7 @@ final class DataClaim {
         return fstat(file, &open) == 0 && stat(path, &named) == 0 && open.st_ino == named.st_ino
     }
 
-    /// Kills every process whose `--data` is in `folder`, and waits until they are gone.
+    /// Kills every process whose `--data` is in `folder`, and waits up to `endSeconds` until they are gone.
     private static func endProcesses(usingDataBelow folder: String) -> Int {
         let found = processes(usingDataBelow: folder)
         for pid in found { kill(pid, SIGKILL) }

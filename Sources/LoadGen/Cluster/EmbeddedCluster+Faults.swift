@@ -5,7 +5,7 @@ import Glibc
 import LabKit
 
 extension EmbeddedCluster {
-    /// A disturbed node is not probed, and its exit is not an error.
+    /// The search for the leader skips a disturbed node, and its exit is not an error.
     func setDisturbed(_ isDisturbed: Bool, at index: Int) {
         nodes[index].isDisturbed = isDisturbed
     }
@@ -58,7 +58,7 @@ extension EmbeddedCluster {
         }
     }
 
-    /// SIGSTOP. The node is not asked anything until ``resume(_:)``.
+    /// SIGSTOP. The node counts as disturbed until ``resume(_:)``.
     func pause(_ index: Int) {
         nodes[index].isDisturbed = true
         nodes[index].process?.send(SIGSTOP)

@@ -21,7 +21,7 @@ struct EmbeddedNode: Sendable {
     var process: ChildProcess?
     /// It lost its folder and asks to be added as a new member.
     var joins = false
-    /// The node is paused, is shutting down or may die of a fault. It is not probed, and its exit is not an error.
+    /// The node is paused, is shutting down or may die of a fault. It is not `reachable`, and its exit is not an error.
     var isDisturbed = false
 
     var probe: NodeProbe { NodeProbe(address: http) }
@@ -58,7 +58,7 @@ final class EmbeddedCluster {
     static let stopSeconds = 10.0
     private static let logTailLines = 15
 
-    /// Prepares the folder and the ports; starts nothing yet.
+    /// Prepares the folder, the ports and the network; starts no node yet.
     init(_ options: Options, serverExecutable: String) throws(LoadGenError) {
         self.options = options
         keepsData = options.keepData
@@ -206,7 +206,7 @@ final class EmbeddedCluster {
         nodes.compactMap { node in node.process.map { (node.name, $0.pid) } }
     }
 
-    /// Starts every node that does not run.
+    /// Starts every node whose `process` is nil.
     func startAll() throws(LoadGenError) {
         for index in nodes.indices where nodes[index].process == nil {
             try start(index)
@@ -244,7 +244,7 @@ final class EmbeddedCluster {
         return stubborn
     }
 
-    /// Kills what is left and removes the data. The logs go too, unless the run failed or they are to be kept.
+    /// Kills the remaining nodes. Unless the data is to be kept, removes it, and the logs too if `keepLogs` is false.
     func close(keepLogs: Bool) {
         for index in nodes.indices {
             nodes[index].process?.killNow()
@@ -261,7 +261,7 @@ final class EmbeddedCluster {
         }
     }
 
-    /// Waits until one node leads and every running node knows it.
+    /// Waits until one node leads and every running, undisturbed node knows it.
     func waitForLeader(seconds: Double = EmbeddedCluster.startSeconds) throws(LoadGenError) -> Int {
         let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
         while MonotonicClock.now() < deadline {

@@ -100,7 +100,7 @@ final class Footprint: Sendable {
         try writeHeartbeat()
     }
 
-    /// Removes everything that this run wrote, also when the user has asked it to stop.
+    /// Removes this run's topics, groups and recorded keys, also when the user has asked it to stop.
     func remove() throws(LoadGenError) {
         let (keys, heartbeating) = state.withLock { state in
             state.isOver = true

@@ -4,7 +4,7 @@
 import Base
 import Synchronization
 
-/// Polls each node from its own thread. Call `stop(struck:)` exactly once.
+/// Polls each node from its own thread until `stop(struck:)`, a new leader's first commit, or `secondsMax`.
 final class LeadershipWatch: Sendable {
     private struct State {
         var lostAt: UInt64?

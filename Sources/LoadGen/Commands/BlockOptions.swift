@@ -33,7 +33,7 @@ struct BlockOptions: ParsableArguments {
     /// The seed that was asked for, or another one each time.
     var anySeed: UInt64 { seed ?? UInt64.random(in: 0..<1_000_000_000) }
 
-    /// How often each side runs.
+    /// The number of blocks. Each runs the baseline twice and every other side once.
     /// - Parameter rows: the number of rows in the whole table.
     func blockCount(rows: Int) -> Int {
         let needed = PairedComparison.blocksNeeded(rows: rows)

@@ -74,7 +74,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    /// The lines from a single `{` to a single `}`.
+    /// The lines from a single `{` to a single `}`; the whole text if there are no such lines.
     static func report(in text: String) -> String {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         guard let first = lines.firstIndex(of: "{"), let last = lines.lastIndex(of: "}"), first < last else {

@@ -14,7 +14,7 @@ enum ChildRun {
     ///   - log: a file for all that the child prints; replaced.
     ///   - watch: called with the child's process id while it runs, and once after it exits.
     /// - Returns: the child's output.
-    /// - Throws: `interrupted`, or `failed` with the child's last line of output.
+    /// - Throws: `interrupted`; `cluster` if the child can't start; `failed` if it fails or exceeds the time limit.
     static func run(
         _ executable: String, _ arguments: [String], log: String, watch: (pid_t) -> Void = { _ in }
     ) throws(LoadGenError) -> String {

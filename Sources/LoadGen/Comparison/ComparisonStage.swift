@@ -27,7 +27,8 @@ enum ComparisonStage {
         return try finish(result, results: command.options.results)
     }
 
-    /// Runs all measurements for `result.blocks` blocks and fills `result`. An interruption keeps the complete blocks.
+    /// Runs each measurement for `result.blocks` blocks, or until it fails, and fills `result`. An interruption keeps
+    /// the complete blocks.
     /// - Parameter data: the folder that holds the data meanwhile.
     static func measure(
         _ works: [ComparedWork], into result: inout ComparisonReport, data: String

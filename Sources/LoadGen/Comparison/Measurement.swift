@@ -37,7 +37,7 @@ struct Measurement: Sendable {
         case disk([String])
         /// `LoadGen storage`: verbs in their order, and which of them are counted.
         case storage(verbs: [String], counted: Set<String>, options: [String], keys: Int)
-        /// `LoadGen suite quick`; ends with everything acknowledged read back after kill -9.
+        /// `LoadGen suite quick`; ends by reading back its keys and the ingest topic after kill -9.
         case server(options: [String], scenarios: [String])
     }
 

@@ -79,7 +79,7 @@ struct StoredRuns {
         return notes
     }
 
-    /// Each scenario that all runs have: its rate, and its latencies as far as both sides have them.
+    /// The rate, p50 and p99 of each scenario, as far as every run has a value above zero.
     /// - Parameter seed: of the bootstrap, which gives intervals where each side has ``intervalRunsMin`` runs.
     func rows(seed: UInt64) -> [ComparisonRow] {
         let figures: [(name: String, quantity: Quantity, value: (ScenarioResult) -> Double?)] = [
@@ -98,7 +98,7 @@ struct StoredRuns {
         return rows
     }
 
-    /// One value of each run; nil unless all have it.
+    /// One value of each run; nil unless all have one above zero.
     private static func samples(
         _ runs: [RunReport], _ scenario: String, _ value: (ScenarioResult) -> Double?
     ) -> [Double]? {

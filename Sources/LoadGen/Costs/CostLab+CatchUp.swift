@@ -108,7 +108,7 @@ extension CostLab {
         return round
     }
 
-    /// Starts the member after a quiet time and waits until it has everything.
+    /// Starts the member after a quiet time and waits until it has received a whole snapshot.
     /// - Returns: the round and four times: start and end of the quiet phase, start and end of the transfer.
     private func transfer(
         _ cluster: EmbeddedCluster, to late: Int

@@ -7,7 +7,7 @@ struct CostRow: Codable, Hashable, Sendable {
     var cost: String
     var measure: String
     var unit: String
-    /// One sample per node or round, in order.
+    /// One sample per node or round, in order, or a single one for the whole measurement.
     var samples: [Double]
     /// The value that is checked against the limits.
     var value: Double

@@ -25,7 +25,8 @@ final class CallLoop<Workload: ClosedLoopWorkload>: Sendable {
         state = Mutex(CallState(outcome: ClosedLoopOutcome(workload: workload, window: window)))
     }
 
-    /// Calls until the window is over. Calls that are still open `giveUpSeconds` later are cancelled.
+    /// Calls until the window or the workload ends, or a call fails. Calls that are still open `giveUpSeconds` after
+    /// the window are cancelled.
     func run(_ call: @escaping Call) async throws(LoadGenError) -> ClosedLoopOutcome<Workload> {
         let tasks = plan.clients.map { client in Task { await self.serve(client, call) } }
         // One timer for all: a deadline on each call would cost both sides processor time.

@@ -19,7 +19,7 @@ struct BitFlip: Hashable, Sendable {
 
     var name: String { path.split(separator: "/").suffix(2).joined(separator: "/") }
 
-    /// Nil when no file below `folder` is large enough.
+    /// Nil when no `.log` or `.sst` file below `folder` is large enough, or the chosen one can't be read.
     static func choose(in folder: String, _ random: inout SeededRandom) -> BitFlip? {
         let names = FileManager.default.enumerator(atPath: folder)?.compactMap { $0 as? String } ?? []
         let files = names.filter { name in suffixes.contains { name.hasSuffix($0) } }.sorted()

@@ -83,7 +83,7 @@ final class FaultProxy: Sendable {
         change { $0 = Array(repeating: Array(repeating: LinkRules(), count: nodes), count: nodes) }
     }
 
-    /// Ends all connections and waits for the thread.
+    /// Ends all connections and waits up to 2 s for the thread.
     func stop() {
         shared.withLock { $0.isStopping = true }
         wake()

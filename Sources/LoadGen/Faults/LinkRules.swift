@@ -16,7 +16,7 @@ enum LinkCut: Hashable, Sendable {
 
 /// What happens to bytes on their way from one node to another.
 struct LinkRules: Hashable, Sendable {
-    /// Nothing arrives, and no connection can be made while either direction is cut.
+    /// Nothing arrives, and no new connection reaches the other node while either direction is cut.
     var cut: LinkCut?
     var delayNanoseconds: UInt64 = 0
     /// The delay of each chunk varies by up to this much in both directions.

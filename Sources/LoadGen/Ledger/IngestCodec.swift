@@ -55,7 +55,7 @@ struct IngestCodec: Sendable {
         return UInt64(littleEndian: mark) == self.mark ? UInt64(littleEndian: number) : nil
     }
 
-    /// Returns the batch number if `bytes` exactly matches that batch of this run and partition.
+    /// Returns the batch number if `bytes` matches that batch of this run and partition from `comparedFrom` on.
     func batch(in bytes: ArraySlice<UInt8>) -> UInt64? {
         guard let number = claimedNumber(in: bytes) else { return nil }
         let expected = encode(number)

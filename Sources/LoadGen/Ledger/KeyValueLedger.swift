@@ -61,7 +61,8 @@ struct KeyValueLedger: Sendable {
 
     /// The verdict on one read.
     enum Finding: Hashable {
-        /// The newest acknowledged version, or nothing where nothing was promised.
+        /// The newest acknowledged version, one that concurrent writes may have left, or nothing where nothing was
+        /// promised.
         case expected
         /// A version of unknown outcome: it was applied after all.
         case unknownApplied

@@ -46,7 +46,7 @@ struct ClosedLoopPlan: Sendable {
     var clients: Range<Int>
     var warmupSeconds: Double
     var windowSeconds: Double
-    /// An operation that is not answered after this long is given up: its outcome is unknown.
+    /// An operation is given up after this long. Its outcome is unknown if a request is still unanswered.
     var giveUpSeconds = 10.0
     /// Whether an interruption (Ctrl-C) ends the loop.
     var endsWhenInterrupted = true

@@ -45,7 +45,7 @@ final class LiveCounters: Sendable {
         return taken
     }
 
-    /// Updates the displayed percentiles. This blocks a load thread, so it happens at most every 250 ms.
+    /// Updates the displayed percentiles. This blocks a load thread, so calls within 250 ms of an update are skipped.
     func show(_ latencies: LatencyHistogram) {
         let now = MonotonicClock.now()
         guard now >= nextShown.load(ordering: .relaxed) else { return }

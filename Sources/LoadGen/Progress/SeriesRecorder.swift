@@ -60,7 +60,7 @@ final class SeriesRecorder: Sendable {
         state.withLock { $0.metrics.identity = identity }
     }
 
-    /// The current totals, at most a second old.
+    /// The current totals, updated about once a second.
     var metrics: LiveMetrics { state.withLock { $0.metrics } }
 
     /// Sets the processes whose processor time and memory are recorded, besides LoadGen itself.

@@ -42,7 +42,7 @@ final class RESPConnection {
         incoming.deallocate()
     }
 
-    /// Begins to connect. False when that failed at once; errno says why.
+    /// Begins to connect. False when that failed at once, or when the credentials may not be sent to `address`.
     func connect(to address: SocketAddress) -> Bool {
         close()
         guard access.mayConnect(to: address) else { return false }

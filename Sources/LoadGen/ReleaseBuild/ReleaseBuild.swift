@@ -23,8 +23,8 @@ enum ReleaseBuild {
         return .rebuild(checkout: checkout, scratch: scratch.path)
     }
 
-    /// Builds the release products and replaces this process by the release LoadGen. Returns only if there is nothing
-    /// to replace.
+    /// Builds the release products and replaces this process by the release LoadGen. Returns instead if this is a
+    /// release build, if a debug build is allowed, or if there is no checkout.
     static func enter(arguments: [String], isDebugAllowed: Bool) throws(LoadGenError) {
         guard RunEnvironment.isDebugBuild else { return }
         let executable: String

@@ -81,7 +81,7 @@ enum KeyValueScenario {
             firstError: outcomes.lazy.compactMap(\.firstError).first)
     }
 
-    /// Reads back every key of `ledgers`.
+    /// Reads back every key of `ledgers` that may have been written.
     /// - Parameter seconds: the time limit.
     static func verify(
         _ plan: KeyValuePlan, codec: KeyValueCodec, ledgers: [KeyValueLedger], seconds: Double, live: LiveCounters

@@ -138,7 +138,7 @@ struct KeyValueReader: ClosedLoopWorkload {
     mutating func abandon(_ client: Int, mayBeApplied: Bool) {}
 }
 
-/// Reads every key of several ledgers once. A read that fails is asked again until the loop's time is up.
+/// Reads every touched key of several ledgers once. A read that fails is asked again until the loop's time is up.
 struct KeyValueVerifier: ClosedLoopWorkload {
     let codec: KeyValueCodec
     private let ledgers: [KeyValueLedger]

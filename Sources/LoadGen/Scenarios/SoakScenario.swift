@@ -82,7 +82,7 @@ final class SoakLoad: Sendable {
 
     var hasEnded: Bool { ended.load(ordering: .relaxed) }
 
-    /// Runs until it is cancelled or a record can't be written.
+    /// Runs until it is cancelled, a record can't be written, or a reader ends.
     func run() async throws {
         defer { ended.store(true, ordering: .relaxed) }
         try await withStrataClient(plan.endpoints) { client in

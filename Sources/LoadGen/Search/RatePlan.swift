@@ -6,7 +6,7 @@ import LabKit
 enum RateWorkload: String, ExpressibleByArgument, CaseIterable, Sendable {
     /// SET over RESP; each key is written once.
     case keyValueWrite = "kv_write"
-    /// Batches of records to a topic, acknowledged by a quorum.
+    /// Batches of records to a topic; `search` and `sweep` wait for a quorum.
     case produce
     /// As produce, but a batch is done when a reader that follows its partition has it.
     case deliver

@@ -7,7 +7,7 @@ struct RateSearch: Hashable, Sendable {
         case probe(Double)
         /// A longer one, at the rate that would be the answer.
         case confirm(Double)
-        /// The end; nil when no rate was sustained.
+        /// The end; nil when no rate was confirmed.
         case done(Double?)
     }
 

@@ -40,7 +40,7 @@ struct ClusterAccess: Sendable {
     private(set) var context: NIOSSLContext?
     /// The flags that give another LoadGen process the same access.
     private(set) var arguments: [String] = []
-    /// The word in a result's identity; nil without security.
+    /// The word in a result's identity; nil without TLS.
     private(set) var label: String?
 
     private static let shared = Mutex(ClusterAccess())

@@ -15,7 +15,7 @@ struct StorageTally: Sendable {
     var touched: UInt64 = 0
     var start: UInt64 = 0
     var end: UInt64 = 0
-    /// Only when every operation was timed.
+    /// Nil unless the plan times operations. Stays empty for `mixed` and for verbs that run once.
     var latencies: LatencyHistogram?
     var failure: String?
     /// The process's memory, sampled twice a second; only for `mixed`.
@@ -64,7 +64,8 @@ struct StorageBench: Sendable {
         }
     }
 
-    /// Returns random numbers that no earlier verb on this store has used. db_bench does the same (RocksDB issue 9632).
+    /// Returns a random stream that no verb has used since the store was opened. db_bench does the same (RocksDB issue
+    /// 9632).
     func makeRandom(stream: UInt64) -> SeededRandom {
         SeededRandom(seed: plan.seed, stream: subject.verbsDone << 32 | stream)
     }

@@ -9,7 +9,7 @@ import Memory
 import Storage
 
 enum StorageRun {
-    /// Must be called on the main thread, before any other thread is started.
+    /// Must be called on the main thread, the first time before any other thread is started.
     static func run(_ command: StorageCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let plan = try command.plan()
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: command.debugOk)

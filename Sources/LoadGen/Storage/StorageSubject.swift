@@ -36,7 +36,7 @@ final class StorageSubject: Sendable {
     private static let brakeSeconds = 0.0001
     /// A writer that is blocked for this long gets an error.
     private static let brakeSecondsMax = 60.0
-    /// A marker file in every folder that this type prepared. Folders without it are never removed.
+    /// A marker file in every folder that this type prepared. This type removes no folder without it.
     private static let marker = "loadgen-storage"
 
     /// The number of verbs that have finished since the store was opened.
@@ -126,7 +126,7 @@ final class StorageSubject: Sendable {
         if wait > 0 { MonotonicClock.sleep(seconds: Double(wait) / 1e9) }
     }
 
-    /// Returns when nothing is left to do in the background.
+    /// Runs maintenance until the store has no step to run now.
     func settle() throws(StorageError) {
         while try work() {}
     }

@@ -86,7 +86,7 @@ extension Suite {
         return plan
     }
 
-    /// The history as lines of tab-separated values, beside the servers' logs; removed with them when all went well.
+    /// Writes the history as tab-separated values beside the servers' logs. It is kept or removed with them.
     private func save(_ history: [KeyOperation], in cluster: EmbeddedCluster) {
         var text = "# seed \(plan.seed): key, action, start, end\n"
         for operation in history {

@@ -22,7 +22,7 @@ final class Suite {
     let codec: KeyValueCodec
     var ledgers: [KeyValueLedger] = []
     var ingest: (plan: IngestPlan, ledgers: [IngestLedger])?
-    /// Written and read during the faults; judged once everything is read back.
+    /// Written and read during the faults; judged at the end of the verification.
     var recordLog: RecordLogWorkload?
     /// Nil unless the cluster is external.
     private(set) var footprint: Footprint?

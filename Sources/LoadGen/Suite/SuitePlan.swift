@@ -29,9 +29,9 @@ struct SuitePlan: Hashable, Sendable {
     var chaosSeconds = 60.0
     /// The faults that chaos may inject.
     var chaosFaults = Set(ChaosFault.allCases)
-    /// Undisturbed load before each fault.
+    /// Undisturbed load before each fault of a failover.
     var settleSeconds = 1.0
-    /// What happens to the leader in each trial of a failover.
+    /// The fault of each trial of a failover. It hits the leader, except in a rolling restart.
     var fault = LeaderFault.kill
     /// Connections to each node during a failover. Each carries one write at a time.
     var failoverConnections = OpenLoopPlan.connectionsPerEndpointDefault
@@ -69,7 +69,7 @@ struct SuitePlan: Hashable, Sendable {
         if kind == .quick { shorten() }
     }
 
-    /// Shortens all windows for a smoke test.
+    /// Shortens the windows for a smoke test, except `chaosSeconds`.
     mutating func shorten() {
         ingestSeconds = 2
         writeSeconds = 3
@@ -83,6 +83,6 @@ struct SuitePlan: Hashable, Sendable {
     }
 
     var runsScenarios: Bool { kind == .main || kind == .quick }
-    /// Does nothing but disturb nodes.
+    /// Whether the run loads the cluster only to test faults.
     var isAboutFaults: Bool { kind == .failover || kind == .chaos }
 }

@@ -25,7 +25,8 @@ struct GeneratorMeetingPoint: Hashable, Sendable {
         (name, generators) = (String(parts[0]), count)
     }
 
-    /// Blocks the main thread until all generators have arrived. If one fails here, the others fail too.
+    /// Blocks the main thread until all generators have arrived. If an expected generator fails here, it tries to
+    /// delete the meeting's keys, so that those still waiting fail too.
     /// - Parameter first: called if this generator arrived first. It must then remove the meeting's keys later.
     func meet(
         _ endpoints: [String], first: () throws(LoadGenError) -> Void

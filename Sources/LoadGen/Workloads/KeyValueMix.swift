@@ -47,7 +47,7 @@ struct KeyValueMix: Hashable, Sendable {
     }
 }
 
-/// The clients of one thread and its keys. First they write every key once, then they mix.
+/// The clients of one thread and its keys. First they write each initial key once, then they mix.
 struct MixedClients: ClosedLoopWorkload {
     private struct Operation {
         var key: UInt32 = 0
@@ -88,7 +88,7 @@ struct MixedClients: ClosedLoopWorkload {
         operations = Array(repeating: Operation(), count: clients.count)
     }
 
-    /// Starts the mix. Call it after every key has been written once.
+    /// Starts the mix. Call it after the preload.
     mutating func start(_ mix: KeyValueMix, _ distribution: KeyDistribution) throws(LoadGenError) {
         guard !ledger.written.isEmpty else { throw .cluster("no write was acknowledged, so there is nothing to load") }
         self.mix = (mix, KeyChooser(distribution, count: ledger.written.count))

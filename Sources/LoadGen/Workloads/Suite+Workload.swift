@@ -158,7 +158,7 @@ extension Suite {
         return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, roomMax))
     }
 
-    /// Writes every key once.
+    /// Preloads the keys. Their number is rounded down to a multiple of the number of threads.
     /// - Returns: the clients of each thread, which know what they wrote.
     private func writeKeys(
         _ workload: WorkloadPlan, _ target: KeyValuePlan

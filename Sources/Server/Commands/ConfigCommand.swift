@@ -19,7 +19,7 @@ struct ConfigCommand: AsyncParsableCommand {
             StandardOutput.write(Self.table(of: settings))
         }
 
-        /// One row for each setting.
+        /// One row for each setting except `port`.
         static func table(of settings: EffectiveSettings) -> TextTable {
             var table = TextTable(["SETTING", "VALUE", "FROM"])
             // `port` has already been merged into `address`.

@@ -37,7 +37,7 @@ enum EndpointProbe {
 
     /// Probes an address until the deadline, and returns nil as soon as an attempt succeeds.
     ///
-    /// Makes at least two attempts and lets each finish, because a stall of this process can use up the whole time.
+    /// Gives up only after two or more finished attempts, because a stall of this process can use up the whole time.
     private static func lastingProblem(
         with address: ListenAddress, tls: ClientTLS?, until deadline: ContinuousClock.Instant
     ) async -> String? {

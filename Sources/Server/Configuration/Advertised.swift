@@ -57,8 +57,8 @@ enum ReachableHost {
     /// Returns the local address that routes to the first resolvable peer. Falls back to the address of the default
     /// route, then to the machine's host name.
     ///
-    /// `wildcard` is the listener's bound address; an IPv4 wildcard restricts the search to IPv4. Nothing is sent:
-    /// connecting a UDP socket only asks the kernel for the route. May block on the resolver.
+    /// `wildcard` is the listener's bound address; an IPv4 wildcard restricts the search to IPv4. Nothing is sent to
+    /// the peers: connecting a UDP socket only asks the kernel for the route. May block on the resolver.
     static func find(towards peers: [ListenAddress], wildcard: String) -> String {
         let family = wildcard == "0.0.0.0" ? AF_INET : AF_UNSPEC
         // Documentation addresses (RFC 5737, RFC 3849) belong to nobody and are routed like any external address.

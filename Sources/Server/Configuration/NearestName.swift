@@ -2,7 +2,7 @@
 
 enum NearestName {
     /// Returns the known name with the fewest edits from `word`, if it is close enough for a typo. The first wins a
-    /// tie.
+    /// tie. Otherwise it looks for a prefix match.
     /// - Complexity: O(n · m) for each known name.
     static func of(_ word: String, in known: [String]) -> String? {
         let folded = Array(word.lowercased().utf8.prefix(128))

@@ -12,7 +12,7 @@ struct RuntimeOptions: Sendable {
     var transport = PeerTransportKind.tcp
     /// The injected disk faults, if any.
     var fault: String?
-    /// Leases for `consistency=lease`; the same on all nodes of a cluster.
+    /// Leases for `consistency=lease`. The operator must give all nodes of a cluster the same value.
     var leases = LeaseMode.off
     /// The durability guarantee of an acknowledged write.
     var durability = "quorum-fsync"

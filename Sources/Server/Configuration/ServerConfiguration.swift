@@ -19,7 +19,7 @@ struct ServerConfiguration: Sendable {
     var http: ListenAddress?
     var resp: ListenAddress?
     var peers: [ListenAddress]
-    /// The peers that were given as `id=host:port`. Such a node is dialed only at that address.
+    /// The peers that were given as `id=host:port`. For peer connections, that address replaces the advertised one.
     var peerNames: [String: ListenAddress]
     /// The port of the framed TCP transport; 0 lets the kernel choose.
     var peerPort: Int
@@ -185,7 +185,8 @@ extension ServerConfiguration {
         }
     }
 
-    /// Throws if a listener can't be bound. Runs before the node creates anything.
+    /// Throws if a listener can't be bound. Runs before the node creates anything. Checks the peer port only if it is
+    /// fixed and peers are configured.
     func checkListeners() throws(CommandError) {
         try address.checkListener("gRPC", option: "--address")
         try http?.checkListener("HTTP", option: "--http")

@@ -11,8 +11,8 @@ import SwiftProtobuf
 
 extension BrokerGRPCService {
     /// Pipelines produce requests up to the limits of `ProduceWindow`. Answers carry their request's ID and come in any
-    /// order. The stream ends after the last answer: normally if the client closes its side, or with UNAVAILABLE if the
-    /// server shuts down first.
+    /// order. Unless it breaks, the stream ends after the last answer: normally if the client closes its side, with the
+    /// refusal if access is denied, or with UNAVAILABLE if the server shuts down first.
     func produceStream(
         request: RPCAsyncSequence<Strata_V1_ProduceRequest, any Error>,
         response: RPCWriter<Strata_V1_ProduceResponse>, context: ServerContext
@@ -324,7 +324,8 @@ extension BrokerGRPCService {
         ).status
     }
 
-    /// Asks again while the node is not ready to serve the partition: it has just started, or no leader is known.
+    /// Asks again while the node is not ready to serve the partition, for example because no leader is known. Gives up
+    /// after `BrokerLimits.readyWaitMilliseconds`.
     private func whenReady<Value: Sendable>(
         _ end: StreamEnd, _ ask: () async -> Result<Value, RequestError>
     ) async throws -> Value {

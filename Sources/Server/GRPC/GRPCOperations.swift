@@ -51,7 +51,7 @@ struct GRPCOperations: Sendable {
         self.calls = calls
     }
 
-    /// The server's interceptors. Only unary calls are observed, so that streams have no counting overhead.
+    /// The server's interceptors. They count only the unary calls in `calls`; tracing applies to all calls.
     var interceptors: [ConditionalInterceptor<any ServerInterceptor>] {
         let observer: ConditionalInterceptor<any ServerInterceptor> = .apply(
             CallObserver(calls: calls), to: .methods(Set(calls.keys)))

@@ -70,7 +70,7 @@ enum GRPCServerSettings {
 
     /// A transport that will listen at the address.
     ///
-    /// A host name is resolved here, which blocks; it is done once, before anything runs.
+    /// A host name is resolved here, which blocks; it is done once, when the listener starts.
     /// - Parameters:
     ///   - diagnostics: told when connections can't be accepted.
     ///   - connections: counts the connections and their bytes.

@@ -5,7 +5,7 @@ import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
 
-/// `grpc.health.v1.Health` for the whole server and for each of its services, which serve together or not at all.
+/// `grpc.health.v1.Health` for the whole server and for each of its services. They all report the node's status.
 struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
     /// How often `watch` polls the node's status.
     private static let interval = Duration.milliseconds(250)

@@ -18,8 +18,8 @@ final class MessageLimit: ChannelDuplexHandler {
     /// The budget of unfinished bytes, and the connection that they count for.
     typealias Account = (budget: SharedBudget, connection: AcceptedConnection)
 
-    /// On a secured node, the largest message of a method that carries no values or records. It holds an offset for
-    /// each of a cluster's 10,000 partitions, with the longest topic names.
+    /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset
+    /// without metadata for each of a cluster's 10,000 partitions, with the longest topic names.
     static let controlBytesMax = 4 * 1024 * 1024
     private static let bulkPaths: [String] = [
         Strata_V1_KeyValue.Method.Put.descriptor, Strata_V1_LogBroker.Method.Produce.descriptor,

@@ -8,7 +8,7 @@ import StrataProtocol
 import SwiftProtobuf
 
 extension Strata_V1_ProduceRequest {
-    /// The last millisecond of the year 9999, which every client's date type can hold.
+    /// The last millisecond of the year 9999, where many clients' date types end.
     private static let timestampMsMax: Int64 = 253_402_300_799_999
 
     /// The batch to append: the one that was sent, or one built from the records.

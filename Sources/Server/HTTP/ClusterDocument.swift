@@ -19,7 +19,7 @@ struct ClusterDocument: Codable, Sendable {
         var state: String
         /// The program's version; nil if the member did not answer.
         var version: String?
-        /// Committed entries that it lacks, over all groups; nil when it did not answer.
+        /// Committed entries that it lacks, over the groups that it holds; nil when it did not answer.
         var behind: UInt64?
         /// The highest feature level that it supports; nil if unknown.
         var featureLevel: UInt32?

@@ -42,7 +42,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
 
     private enum Phase {
         case open
-        /// No further request is accepted. The refusal is sent after all earlier answers.
+        /// No further request is accepted. The refusal follows the earlier answers, unless one ends the connection.
         case refusing(HTTPResponseStatus, String)
         /// The last answer is written, but the socket has not accepted all of it.
         case flushing

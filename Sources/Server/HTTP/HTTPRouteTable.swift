@@ -12,7 +12,7 @@ enum HTTPAccess: Sendable {
     case page
     /// Anybody. Credentials are not looked at, so the caller may be a stranger.
     case anybody
-    /// Any caller who has authenticated. The handler checks or filters by `context.caller`.
+    /// Any caller who has authenticated, where that is required. The handler checks or filters by `context.caller`.
     case authenticated
     /// A caller who may do this with some resource of a kind. The handler checks the one that the request names.
     case someOf(Action, Permission.Kind)

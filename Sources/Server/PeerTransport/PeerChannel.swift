@@ -41,14 +41,14 @@ enum PeerLimits {
     static let batchBytesMax = 4 * 1024 * 1024
     /// The size limit of a TCP frame from an admitted peer.
     static let frameBytesMax = 128 * 1024 * 1024
-    /// The most memory reserved for a frame before its bytes arrive, because a claimed length can't be trusted. A
-    /// longer snapshot chunk is received like any other frame, with one extra copy.
+    /// The most memory reserved for a frame on its claimed length alone, because that can't be trusted. A longer
+    /// snapshot chunk is received like any other frame, with extra copying.
     static let frameReservedBytes = 4 * 1024 * 1024
     /// The size limit of the hello, the first TCP frame, which identifies the caller. It bounds a stranger's memory.
     static let helloBytesMax = 4 * 1024
     /// How long a TCP connection may take to send its hello.
     static let helloSecondsMax: Int64 = 10
-    /// The most nodes that a handshake may name, and the size limit of each string in it.
+    /// The most nodes in each list of a handshake, and the size limit of each string in its identity.
     static let handshakeMembersMax = 1024
     static let handshakeTextBytesMax = 1024
 }

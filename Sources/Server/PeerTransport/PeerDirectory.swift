@@ -10,7 +10,7 @@ import Synchronization
 struct PeerRefusalReason: Hashable, Sendable {
     /// For this node's own log.
     var why: String
-    /// For the other side. A stranger learns no member's name and no cluster ID from it.
+    /// For the other side. It names no other member, and tells the cluster ID only to a removed member.
     var told: String
 }
 
@@ -35,7 +35,7 @@ final class PeerDirectory: Sendable {
         var watching: [AsyncStream<Void>.Continuation] = []
         /// Nodes that asked to join, with the time of their last request, newest last.
         var applicants: [(member: Member, heard: UInt64)] = []
-        /// New addresses that members announced in a handshake. Each is kept until the membership has it.
+        /// New addresses that members announced. Each is kept until the membership has it or the member names another.
         var moved: [NodeID: String] = [:]
         /// The members' newest starts.
         var runs: KnownRuns

@@ -44,7 +44,7 @@ final class PeerNetwork: PeerTransport {
     private let logger: Logger
     private let connections = Mutex<[NodeID: Connection]>([:])
     private let connecting = Mutex<Set<ListenAddress>>([])
-    /// The reason for each address whose last finished link failed. It stays while a newer link runs.
+    /// The reason for each address whose last link failed, except in `dialBeside`. It stays while a newer link runs.
     private let failures = Mutex<[ListenAddress: String]>([:])
     private let refusedCertificates = RefusedPeers()
     private let sends = Atomic<UInt64>(0)
@@ -93,7 +93,7 @@ final class PeerNetwork: PeerTransport {
     }
 
     /// Keeps connections to the given addresses, and to those of the members as they come and go, until cancelled.
-    /// A member in `named` is dialed only at the address given there.
+    /// For a member in `named`, the address given there replaces the one in the membership.
     func run(addresses given: [ListenAddress], named: [String: ListenAddress]) async {
         await withDiscardingTaskGroup { group in
             for await _ in directory.changes() {
@@ -107,7 +107,7 @@ final class PeerNetwork: PeerTransport {
         }
     }
 
-    /// Lists the addresses whose last finished link failed, each with its reason.
+    /// Lists the addresses in `failures`, each with its reason.
     var obstacles: [String] {
         failures.withLock { $0 }.map { "\($0.key): \($0.value)" }.sorted()
     }

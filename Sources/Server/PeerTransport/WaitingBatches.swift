@@ -5,7 +5,7 @@ import Cluster
 struct WaitingBatches {
     private struct Waiting {
         var batch: PeerBatch
-        /// The batch's heartbeats; nil if it holds any other message.
+        /// The batch's heartbeats; nil if it holds any other message, or if the lane doesn't replace heartbeats.
         var heartbeats: Set<HeartbeatKey>?
     }
 

@@ -45,7 +45,7 @@ final class CompletionMailbox: Sendable {
         if wasEmpty { eventLoop.execute { self.deliver() } }
     }
 
-    /// Hands everything that has arrived to the connections, then lets each write once.
+    /// Hands everything that has arrived to the connections, then lets each proceed once.
     private func deliver() {
         var batch = entries.withLock { entries in
             let batch = entries.waiting

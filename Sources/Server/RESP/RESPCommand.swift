@@ -20,7 +20,7 @@ enum RESPRequest {
     /// CLIENT: about the connection itself.
     case client(RESPClientRequest)
     case info
-    /// MULTI, which is refused with all that follows up to ``endTransaction(_:)``.
+    /// MULTI, which is refused with all that follows up to ``endTransaction(_:)``, except QUIT.
     case multi
     case endTransaction(RESPReply)
     /// A line of an HTTP request, as a browser would send it. The connection is closed without an answer.

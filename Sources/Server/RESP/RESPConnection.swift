@@ -244,7 +244,7 @@ extension RESPConnection {
         }
     }
 
-    /// Returns true if all buffered requests were started; false if any has to wait.
+    /// Returns true if all buffered requests were started and more may start now.
     private func startRequests(_ context: ChannelHandlerContext) -> Bool {
         now = MonotonicClock.now()
         access.tryCertificate(of: context.channel)

@@ -10,7 +10,7 @@ enum RESPLimits {
     static let bulkBytesMax = KeyValueLimits.valueBytesMax
     /// The size of a whole command: the largest SET, plus room for a long DEL.
     static let commandBytesMax = KeyValueLimits.valueBytesMax + 1024 * 1024
-    /// Keys of one DEL; each costs a read and a write.
+    /// Keys of one DEL; each may cost a read and a write.
     static let keysPerDeleteMax = KeyValueLimits.keysPerDeleteMax
     /// Names or patterns that `CONFIG GET` and `COMMAND INFO` look at.
     static let namesMax = 128
@@ -28,8 +28,8 @@ enum RESPLimits {
     static let connectionsMax = 10_000
     /// A parser's buffer that grew beyond this for one big value is given back when it's empty.
     static let idleBufferBytesMax = 1024 * 1024
-    /// After the last answer the server waits this long for the client to close first, so that no answer is lost to a
-    /// reset.
+    /// After the last answer the server waits this long for the client to close first, because a reset could discard
+    /// answers.
     static let lingerMillisecondsMax: Int64 = 1000
     /// The same while the server shuts down.
     static let shutdownLingerMillisecondsMax: Int64 = 100

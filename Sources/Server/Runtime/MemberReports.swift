@@ -18,7 +18,7 @@ struct MemberReport: Hashable, Sendable {
     /// How long a member may take to answer.
     static let patience = Duration.milliseconds(700)
 
-    /// Asks all other members concurrently, and uses `own` for this node. Omits members that don't answer.
+    /// Asks the others in `members` concurrently, and uses `own` for this node. Omits members that don't answer.
     static func collect(from members: [Member], own: NodeDetails, directory: PeerDirectory) async -> [NodeID:
         MemberReport]
     {

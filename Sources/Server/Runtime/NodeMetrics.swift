@@ -48,7 +48,7 @@ final class NodeMetrics: Sendable {
         turns.record(nanoseconds: nanoseconds)
     }
 
-    /// Everything in the Prometheus text format 0.0.4.
+    /// The node's metrics, except those of `Authenticator`, in the Prometheus text format 0.0.4.
     func exposition(gate: ServiceGate, host: HostCounters, diagnostics: Diagnostics) -> String {
         var text = PrometheusText()
         let status = gate.status()

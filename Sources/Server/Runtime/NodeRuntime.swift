@@ -145,7 +145,7 @@ final class NodeRuntime: Sendable {
         }
     }
 
-    /// Stops every thread. Acknowledged writes are already on disk.
+    /// Tells the runtime's threads to stop, and waits a limited time for them.
     func stop() {
         stopping.store(true, ordering: .sequentiallyConsistent)
         wakeup.wake()

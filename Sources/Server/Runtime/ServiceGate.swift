@@ -254,7 +254,7 @@ extension ServiceGate {
     /// What the store's memory is used for, for metrics; nil before it is open.
     var storeMemory: StoreMemory? { current?.store?.memory }
 
-    /// The states of all groups, for metrics.
+    /// The states of this node's groups; empty until the node is open.
     var groups: [(group: GroupID, status: GroupStatus)] { current?.statuses.all ?? [] }
 
     /// Groups that are out of service on this node.

@@ -22,8 +22,9 @@ final class StorageThread: @unchecked Sendable {
     private let thread = Mutex<WorkerThread?>(nil)
     private let transport = Mutex<(any PeerTransport)?>(nil)
 
-    /// Starts the thread. With `batches`, the drained writes of all groups go to the disk together. Otherwise they run
-    /// one by one, and each is reported when done. `measured` receives each write's nanoseconds and number of syncs.
+    /// Starts the thread. With `batches`, drained writes of different groups go to the disk together, except snapshot
+    /// installs. Otherwise they run one by one, and each is reported when done. `measured` receives each write's
+    /// nanoseconds and number of syncs.
     init(name: String, inbox: HostInbox, batches: Bool, measured: @escaping @Sendable (UInt64, Int) -> Void) {
         self.inbox = inbox
         self.batches = batches

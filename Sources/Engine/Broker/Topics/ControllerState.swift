@@ -6,7 +6,7 @@ import Base
 public import Cluster
 public import Raft
 
-/// The state of the controller. Each stored property is part of its snapshots (ControllerSnapshot.swift).
+/// The state of the controller. Its snapshots restore each stored property (ControllerSnapshot.swift).
 public struct ControllerState: Hashable, Sendable {
     /// What one command changed.
     public struct Change: Sendable {

@@ -41,9 +41,9 @@ struct Placement {
         }
     }
 
-    /// Gives each partition of a topic `factor` replicas, at most one per node, in as many racks as possible. Balances
-    /// this topic's replicas first, then the total load, and prefers moves that need no copy. The load must not include
-    /// this topic.
+    /// Gives each movable partition of a topic `factor` replicas, at most one per node, in as many racks as possible.
+    /// Balances this topic's replicas first, then the total load, and prefers moves that need no copy. The load must
+    /// not include this topic.
     ///
     /// - Parameters:
     ///   - topic: the current replicas of each partition; empty for a new partition.

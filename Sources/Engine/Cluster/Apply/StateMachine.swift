@@ -79,7 +79,7 @@ public protocol StateMachine: AnyObject {
     func validate(_ payload: [UInt8]) -> RequestError?
 
     /// Returns whether a command stores data. A leader with a nearly full disk refuses such commands; a follower with a
-    /// full disk drops them.
+    /// full disk drops them, unless its group may use the disk reserve.
     func grows(by payload: [UInt8]) -> Bool
 
     /// Decides whether the leader proposes a command, which may already be in the log.

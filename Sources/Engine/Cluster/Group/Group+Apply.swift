@@ -163,7 +163,7 @@ extension Group {
         wakeWaiters()
     }
 
-    /// Retries failed reads for followers once the pause is over. Called on every tick.
+    /// Retries failed reads for followers once the pause is over. Called on every tick while the group is awake.
     func resumeReading() {
         if log.resumesReading(now: context.now) { step(.entriesAvailable) }
     }

@@ -25,7 +25,7 @@ extension Group {
         for request in reads.drainServable(applied: applier.applied) { request.completion(.success(())) }
     }
 
-    /// Gives up on requests whose time is over; called once a tick.
+    /// Gives up on requests whose time is over; called once a tick while the group is awake.
     func expireRequests() {
         let now = context.now
         writes.drainExpired(now: now).fail(.unknown("no quorum answered in time"))

@@ -28,7 +28,7 @@ extension Group {
         snapshots?.sender.need(peers)
     }
 
-    /// Called with every tick.
+    /// Called with every tick if the group has a snapshot store.
     func tickSnapshots() {
         // There may be thousands of groups, and few of them send or receive a snapshot.
         guard context.now >= snapshotsDue else { return }

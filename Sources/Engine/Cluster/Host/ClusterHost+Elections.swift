@@ -10,7 +10,7 @@ extension ClusterHost {
 
     /// Starts the first election of a newly opened partition.
     ///
-    /// The preferred leader campaigns at once, and the other members wait for it. An existing leader is not deposed.
+    /// The preferred leader campaigns at once, and members in contact with it wait. An existing leader is not deposed.
     /// Call it on the host's thread.
     public func beginElection(of id: GroupID) {
         guard let group = group(id), group.core.leader == nil, let preferred = group.members.assigned?.preferredLeader
@@ -22,7 +22,7 @@ extension ClusterHost {
         }
     }
 
-    /// Up to this many groups may hold quick elections at once. The votes of more groups would queue for the disk.
+    /// The most groups that hold quick elections after one node's loss. More groups' votes would queue for the disk.
     static let quickGroupsMax = 32
     /// Ticks between two candidates: enough for an election, including the writes of its votes.
     private static let turnTicks = 2

@@ -5,8 +5,8 @@ public import Raft
 
 /// The state of a node that hands over its leaderships and finishes its pending writes before it stops.
 struct Handover {
-    /// The maximum number of concurrent transfers. Writers wait while an election's votes are written. If hundreds of
-    /// groups started together, all would wait for the last one.
+    /// The maximum number of concurrent transfers, except near the deadline. Writers wait while an election's votes are
+    /// written. If hundreds of groups started together, all would wait for the last one.
     static let transfersMax = 16
     /// The whole handover may take at most this multiple of `patience`.
     static let patienceFactor: UInt64 = 10
@@ -23,11 +23,11 @@ struct Handover {
 }
 
 extension ClusterHost {
-    /// Transfers all of this node's leaderships to followers, a few at a time. Call it on the host's thread.
+    /// Transfers this node's leaderships to other voters, a few at a time. Call it on the host's thread.
     /// - Parameters:
     ///   - patience: nanoseconds without progress before giving up. The total limit is ten times as long.
-    ///   - finished: called once: with true when all groups are handed over and no write waits for its answer, with
-    ///     false on giving up.
+    ///   - finished: called at most once: with true when all groups with other voters are handed over and no entry
+    ///     proposed here awaits its answer, with false on giving up. Not called if the host stops meanwhile.
     public func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
         guard failure == nil else { return finished(false) }
         handover?.finished(false)

@@ -4,10 +4,10 @@ import Raft
 import Synchronization
 
 extension ClusterHost {
-    /// Nanoseconds between two announcements of all of a node's leaderships.
+    /// Nanoseconds between two announcements of all of a node's leaderships, unless a peer connects meanwhile.
     static let leadershipInterval: UInt64 = 5_000_000_000
 
-    /// Tells all members which of these partitions this node leads.
+    /// Tells the other members which of these partitions this node leads, if the feature level allows it.
     func announceLeaderships(among groups: [Group]) {
         // Older versions can't read it, and hold every partition.
         guard inbox.allows(FeatureLevel.topicPlacement) else { return }

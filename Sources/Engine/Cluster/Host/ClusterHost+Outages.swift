@@ -4,7 +4,7 @@
 import Raft
 
 extension ClusterHost {
-    /// Nanoseconds before the first attempt to reopen a group. The delay doubles with each attempt.
+    /// Nanoseconds before the first attempt to reopen a group. The delay doubles up to ``ClusterHost/reopenDelayMax``.
     public static let reopenDelayMin: UInt64 = 1_000_000_000
     /// The longest delay between attempts to reopen a group, in nanoseconds.
     public static let reopenDelayMax: UInt64 = 60_000_000_000

@@ -90,8 +90,8 @@ extension ClusterHost {
         inbox.isDiskLow.load(ordering: .relaxed) ? peers.lackingRoom.union([member.id]) : peers.lackingRoom
     }
 
-    /// Refuses queued commands that store data if every majority includes a nearly full disk. Called right before
-    /// proposing, when the leader is certain.
+    /// Refuses queued commands that store data if no majority of live voters is left without the peers whose disks are
+    /// nearly full. Called right before proposing, when the leader is certain.
     func refuseForPeers(in group: Group) {
         guard !peers.lackingRoom.isEmpty, group.core.role == .leader, !group.proposals.isEmpty else { return }
         let full = [group.core.configuration.voters, group.core.configuration.outgoing].lazy.compactMap {

@@ -31,7 +31,7 @@ extension ClusterHost {
         }
     }
 
-    /// Seals every log that lacks a final sync marker. Call it at shutdown, after the last append.
+    /// Seals every running group's unsealed log, unless storage has failed. Call it at shutdown, after the last append.
     public func sealLogs() {
         guard failure == nil else { return }
         for group in unsealed {

@@ -38,7 +38,7 @@ extension ClusterHost {
         return schedule.hasDirty || !isAll ? now : min(nextTick, schedule.nextRelease)
     }
 
-    /// Everything that clients asked for in this turn goes to the cores.
+    /// Passes the groups' queued proposals and reads on, except proposals that must still wait.
     private func propose(in turn: [Group]) {
         // Proposals that waited for a leader share a write with the new leader's first entry.
         if turn.contains(where: \.hasNewLeader) { expireForwarded() }
@@ -60,7 +60,7 @@ extension ClusterHost {
         outbox.flush()
     }
 
-    /// Applies what is committed. Returns the groups that have more to do at once.
+    /// Applies a bounded amount of committed entries. Returns the groups that have more to do at once.
     private func apply(in turn: [Group]) -> [Group] {
         var unfinished: [Group] = []
         for group in turn where failure == nil && isRunning(group) {

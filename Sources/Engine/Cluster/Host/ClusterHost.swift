@@ -54,7 +54,7 @@ public final class ClusterHost {
     var nameOfGroup: (GroupID) -> String = { $0.description }
     private(set) var leaderObserver: (GroupID, Term, NodeID) -> Void = { _, _, _ in }
     private(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
-    /// Called once when this node has been removed and has nothing left to do.
+    /// Called once when this node has been removed and should stop.
     public var departed: () -> Void = {}
 
     let context: HostContext

@@ -120,8 +120,8 @@ public final class HostInbox: Sendable {
     public func allows(_ level: UInt32) -> Bool { featureLevel.load(ordering: .relaxed) >= level }
     /// The disk of the node is nearly full: as a leader it takes no command that makes its state grow.
     public let isDiskLow = Atomic<Bool>(false)
-    /// Bytes that the node may still accept as a follower. At 0 it drops entries that grow its state. The value is
-    /// `.max` until the first disk check.
+    /// Bytes that the node may still accept as a follower. At 0 it drops entries that grow its state, unless it may use
+    /// `followerReserve`. The value is `.max` until the first disk check.
     public let followerRoom = Atomic<UInt64>(.max)
     /// Extra bytes for groups that have no majority without this node. The host counts them down between disk checks.
     public let followerReserve = Atomic<UInt64>(0)
@@ -157,7 +157,7 @@ public final class HostInbox: Sendable {
         enqueue(CollectionOfOne(event), lane: lane)
     }
 
-    /// Queues proposals of one group together, so that one turn finds all of them and can join them in one entry.
+    /// Queues proposals of one group together, so that one turn, within its byte limit, can join them in one entry.
     public func post(_ proposals: [Proposal], to group: GroupID) {
         var events: [HostEvent] = []
         events.reserveCapacity(proposals.count)

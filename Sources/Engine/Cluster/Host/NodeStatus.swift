@@ -2,11 +2,11 @@
 
 /// Whether a node's disk has room for more.
 public enum DiskRoom: String, Hashable, Sendable {
-    /// The node accepts all writes.
+    /// The node's own disk causes no refusals.
     case enough
     /// The node refuses new records and keys in the groups that it leads.
     case low
-    /// The node also drops new records and keys that leaders replicate to it.
+    /// The node also drops new records and keys that leaders replicate to it, except those that may use its reserve.
     case full
 }
 

@@ -5,7 +5,7 @@ import Raft
 struct PeerWatch {
     private struct Peer {
         var id: NodeID
-        /// When anything last came from it, on the host's clock.
+        /// When anything last came from it or this process last resumed from a pause, on the host's clock.
         var lastContact: UInt64
         /// The groups have been told that it is gone.
         var isLost = false
@@ -67,7 +67,8 @@ struct PeerWatch {
         return silent
     }
 
-    /// Whether a majority of the voters is alive, when that has changed since the last look; nil when it has not.
+    /// Whether a majority of the voters is alive, when that has changed since the last look; nil when it has not, and
+    /// for a majority that is found in time after startup.
     mutating func quorumChange(voters: [NodeID], own: NodeID) -> Bool? {
         let hasQuorum = voters.count { $0 == own || lastContact(of: $0) != nil } > voters.count / 2
         switch (quorum, hasQuorum) {

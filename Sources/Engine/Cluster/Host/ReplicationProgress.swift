@@ -18,7 +18,8 @@ public struct ReplicationProgress: Sendable, Hashable {
         }
     }
 
-    /// Entries that each other member has not confirmed, by its name: the sum over all groups that this node leads.
+    /// Entries that each other member has not confirmed, by its name: the sum over the groups that this node leads,
+    /// except those that still probe for a live member's first position.
     public private(set) var entriesBehind: [String: UInt64] = [:]
     /// The snapshots that this node is sending.
     public private(set) var sending = Transfers()

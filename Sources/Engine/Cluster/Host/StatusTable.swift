@@ -50,7 +50,7 @@ public final class StatusTable: Sendable {
     /// Removes the announced leader of a deleted group.
     public func forgetLeader(of group: GroupID) { leaderTable.withLock { $0[group] = nil } }
 
-    /// All groups, sorted.
+    /// The groups that run on this node, sorted.
     public var all: [(group: GroupID, status: GroupStatus)] {
         table.withLock { table in
             table.map { ($0.key, $0.value) }.sorted { $0.0 < $1.0 }

@@ -29,7 +29,7 @@ struct GroupLogView: LogReader {
 
 /// Entries read back from disk for followers that lag behind the ``LogTail``.
 struct CatchUpCache {
-    /// Batches kept; each is one fetch of at most ``fetchBytes``.
+    /// Batches kept; each is one fetch of at most ``fetchBytes``, or of a single larger entry.
     static let batchesMax = 8
     static let fetchBytes = 1024 * 1024
 

@@ -6,7 +6,7 @@ import SegmentedLog
 struct LogTail {
     /// Bytes that a group keeps for followers beyond what durability and apply need.
     static let keptBytesMax = 4 * 1024 * 1024
-    /// The budget that all groups of a node share equally.
+    /// The budget that all groups of a node share equally. Many groups exceed it, because each gets `keptBytesMin`.
     static let nodeBytesMax = 64 * 1024 * 1024
     /// The smallest share of a group.
     static let keptBytesMin = 64 * 1024
@@ -84,7 +84,7 @@ struct LogTail {
         return batch.payload(Int(index - batch.firstIndex))
     }
 
-    /// Headers from `from` on, at least one, at most `maxBytes`; nil when `from` is not in memory.
+    /// Headers from `from` on, within `maxBytes` unless the first entry is larger; nil when `from` is not in memory.
     func headers(from: LogIndex, through: LogIndex, maxBytes: Int) -> [EntryHeader]? {
         guard contains(from), let last = lastIndex else { return nil }
         var result: [EntryHeader] = []

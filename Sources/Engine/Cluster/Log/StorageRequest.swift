@@ -145,7 +145,8 @@ public struct StorageRequest: Sendable {
             + (seal == nil ? 0 : seal == .end ? 3 : 1)
     }
 
-    /// True when `next` may share this request's write: same group and durability, and no truncation, snapshot or seal.
+    /// True when `next` may share this request's write: it has the same group and durability, and no truncation,
+    /// snapshot or seal of its own.
     public func canAbsorb(_ next: StorageRequest) -> Bool {
         next.group == group && next.truncateFrom == nil && next.install == nil && next.seal == nil
             && next.durability == durability

@@ -9,7 +9,7 @@ import Synchronization
 public enum MemberRole: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
     /// Counts for majorities and may lead.
     case voter = 1
-    /// Receives all entries but does not count for majorities.
+    /// Receives entries but does not count for majorities.
     case learner = 2
 
     /// Parses `voter` or `learner`; nil for any other word.

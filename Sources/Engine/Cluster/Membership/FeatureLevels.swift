@@ -13,7 +13,7 @@ struct FeatureLevels {
 
     mutating func note(_ level: UInt32, of node: NodeID) { supported[node] = level }
 
-    /// The level to raise the cluster to now; nil if it would not exceed `current`.
+    /// The level to raise the cluster to now; nil if it would not exceed `current`, or the last try is too recent.
     mutating func nextLevel(above current: UInt32, members: [ClusterMember], now: UInt64) -> UInt32? {
         guard now >= nextRaise else { return nil }
         let common = members.map { supported[$0.member.id] ?? 0 }.min() ?? 0

@@ -7,7 +7,7 @@ public import FileIO
 public import Raft
 public import SegmentedLog
 
-/// A group's members as of one entry, and every later change in the log.
+/// A group's members as of one entry, and the later changes that were in the log at startup or were applied since.
 public struct MembershipHistory: Sendable {
     /// The entry at which the history starts, with the members as of that entry.
     public private(set) var base: (index: LogIndex, membership: GroupMembership)

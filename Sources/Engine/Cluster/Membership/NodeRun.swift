@@ -40,7 +40,7 @@ public struct NodeRun: Hashable, Sendable {
 public struct KnownRuns: Hashable, Sendable {
     /// The newest admitted start of each member, without earlier nonces.
     public private(set) var newest: [NodeID: NodeRun]
-    /// The nonces of known copies, newest last. Any start that descends from one is a copy too.
+    /// The nonces of known copies, newest last. A start that remembers one as an earlier start is a copy too.
     public private(set) var copies: [UInt64]
     /// The number of copies that a node remembers.
     public static let copiesMax = 64

@@ -5,7 +5,7 @@ import Raft
 import SegmentedLog
 
 final class Outbox {
-    /// A bulk batch is handed over when it has grown beyond this, to bound what a transport must buffer at once.
+    /// A bulk batch is handed over when entries bring it to this size, to limit what a transport must buffer at once.
     static let batchBytesMax = 4 * 1024 * 1024
 
     private struct Peer {

@@ -8,7 +8,7 @@ import Synchronization
 public struct Proposal: Sendable {
     /// The point at which a proposal is answered.
     public enum Wait: Hashable, Sendable {
-        /// Answer when the entry is durable on a majority and applied.
+        /// Answer when the entry is committed and applied.
         case applied
         /// Answer when the entry is in the leader's own log.
         case appended

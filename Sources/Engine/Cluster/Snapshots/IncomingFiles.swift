@@ -257,8 +257,8 @@ final class IncomingFiles: Sendable {
 
     private func path(_ number: Int) -> String { folder + "/" + manifest.files[number].name }
 
-    /// Runs `body` and deletes the folder if a sync, write or preallocation fails. Those failures leave unknown content
-    /// or wasted space.
+    /// Runs `body` and, unless closed, deletes the folder if a sync, write or preallocation fails. Those failures leave
+    /// unknown content or wasted space.
     private func guarded<Value>(_ body: () throws(FileIOError) -> Value) throws(SnapshotFailure) -> Value {
         do throws(FileIOError) {
             return try body()

@@ -219,7 +219,7 @@ struct SnapshotReceiver {
         source.counters.noteFailed()
     }
 
-    /// Called with every tick: gives up on a silent sender, and removes files that nobody has used for a while.
+    /// Called periodically: gives up on a silent sender, and removes files that nobody has used for a while.
     mutating func tick(now: UInt64, into effects: inout SnapshotEffects) {
         if let incoming, incoming.phase == .receiving, now >= incoming.lastHeard + 2 * source.settings.timeout {
             effects.problems.append(

@@ -62,7 +62,7 @@ struct SnapshotSender {
         }
     }
 
-    /// Called with every tick.
+    /// Called with every tick while the sender is not idle.
     /// - Parameter leadership: nil while this node does not lead.
     mutating func tick(now: UInt64, leadership: Leadership?, into effects: inout SnapshotEffects) {
         if let leadership {

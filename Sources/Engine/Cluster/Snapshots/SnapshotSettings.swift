@@ -4,13 +4,13 @@
 public struct SnapshotSettings: Sendable {
     /// Bytes of log kept for lagging members, even if the state's files cover them. Only whole segments are deleted.
     public var logRetainedBytes: UInt64 = 256 << 20
-    /// Bytes of log that a leader keeps at most for a member that is alive and lags further.
+    /// Bytes of log that a leader keeps for a live member that lags further. A snapshot transfer may keep more.
     public var logRetainedForLiveBytes: UInt64 = 1 << 30
     /// The interval between checks for log segments to trim.
     public var compactionInterval: UInt64 = 1_000_000_000
     /// The size of a chunk in bytes. Each chunk passes through several threads, so smaller chunks have more overhead.
     public var chunkBytes = 512 << 10
-    /// The largest single disk write, in bytes. A small sync has to wait for the writes queued before it.
+    /// The largest single disk write of a chunk, in bytes. A small sync has to wait for the writes queued before it.
     public var writeBytes = 512 << 10
     /// The unacknowledged bytes at which the sender stops issuing chunks.
     ///

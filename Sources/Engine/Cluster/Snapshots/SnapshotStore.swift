@@ -20,7 +20,7 @@ public protocol SnapshotStore: AnyObject, Sendable {
     /// The file that stores the membership as of the log's start.
     var membershipFile: MembershipFile { get }
 
-    /// The most bytes of log kept for lagging members. A small state, which is quick to send, can lower it.
+    /// A cap on ``SnapshotSettings/logRetainedBytes``. A small state, which is quick to send, can lower it.
     var logRetainedBytesMax: UInt64 { get }
 
     /// The first entry to keep; nil if the log is trimmed by size. Any thread may read it; it does not block.

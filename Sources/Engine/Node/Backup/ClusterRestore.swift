@@ -84,7 +84,7 @@ public struct ClusterRestore {
         state = ControllerSnapshot(controller.state.restored(on: member), at: controller.point)
     }
 
-    /// Writes all groups; durable on return. After a failure the folder is of no use.
+    /// Writes the groups that the controller's state knows; durable on return. After a failure the folder is of no use.
     public func run(_ groups: [Group]) throws {
         try GroupOpener.prepare(directory, fileSystem)
         let registry = try GroupRegistry.open(directory: directory, mustExist: false, fileSystem: fileSystem)

@@ -113,7 +113,7 @@ enum HashLogFile: Hashable {
         }
     }
 
-    /// Nil for a name that no hash log makes.
+    /// Nil unless the name is a number followed by `.data` or `.hint`.
     init?(_ name: String) {
         if name.hasSuffix(".data"), let number = UInt32(name.dropLast(5)) {
             self = .data(number)

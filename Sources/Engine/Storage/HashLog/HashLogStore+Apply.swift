@@ -80,7 +80,7 @@ extension HashLogStore {
     }
 
     /// For each operation the place of its key's newest version, as file and offset in one word; 0 when there is none.
-    /// All disk reads of a batch are done here.
+    /// All disk reads of a batch are done here, except those that expand its range deletes.
     private func resolve(
         _ bytes: UnsafeRawBufferPointer, _ state: borrowing State
     ) throws(StorageError) -> [UInt64] {

@@ -115,7 +115,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         (table.capacity + (old?.capacity ?? 0) + (next?.capacity ?? 0)) * KeySlot.bytes
     }
 
-    /// Makes room for `added` more keys, with one bounded rehash step per key.
+    /// Makes room for `added` more keys, with one bounded rehash step per key, and more if they would not fit.
     mutating func reserve(_ added: Int) throws(StorageError) {
         for _ in 0..<added { try advance() }
         // This loop runs only for a batch that is large relative to the table.

@@ -136,7 +136,7 @@ extension StorageInspection {
         .missingFile(path: "\(path) is not named \(form), which says what is in it; a file of that form")
     }
 
-    /// A key as people read it: printable ASCII as it is, other bytes as \xNN.
+    /// A key as people read it: printable ASCII as it is; spaces, backslashes and other bytes as \xNN.
     static func text(_ key: [UInt8]) -> String {
         var text = ""
         for byte in key {

@@ -24,7 +24,7 @@ public enum StorageSalvage {
     /// Copies every readable key of the store in `directory`, with its log when it has one of its own, into a new store
     /// of the same kind in `destination`, which must not exist or be empty.
     ///
-    /// Holds all keys and one batch of values in memory.
+    /// Skips a table or data file that can't be opened. Holds all keys and one batch of values in memory.
     public static func salvage(
         _ directory: String, to destination: String, fileSystem: any FileSystem, options: StoreOptions = StoreOptions(),
         logSegmentBytes: Int = StandaloneOptions().logSegmentBytes

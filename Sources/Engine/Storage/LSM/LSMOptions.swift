@@ -3,7 +3,7 @@ public import Memory
 
 /// The configuration of an ``LSMStore``.
 public struct LSMOptions: Sendable, Hashable {
-    /// A memtable is sealed when a batch no longer fits into this many bytes.
+    /// A memtable is sealed when a batch may no longer fit into this many bytes. A larger batch gets a larger one.
     public var memtableBytes = 64 << 20
     /// The budget in bytes for memtables, indexes, filters and cached blocks.
     ///

@@ -64,7 +64,7 @@ extension LSMStore {
         }
     }
 
-    /// Reads every table and checks whole-file checksum, block checksums, order and counts.
+    /// Reads every table and checks whole-file checksum, data block checksums, order and entry count.
     /// - Throws: the first thing that is wrong, named by file and position.
     public func verify() throws(StorageError) -> StoreSummary {
         let version = currentSuperVersion().version

@@ -50,7 +50,7 @@ extension LSMStore {
     /// While compaction is postponed, level 0 may grow to this multiple of `level0Trigger`.
     private static var putOffFactor: Int { 2 }
 
-    /// Flushes, then compacts a key range down to the deepest level, dropping versions that no reader can see.
+    /// Flushes, then compacts a key range down to the deepest level. Rewritten tables lose versions no reader can see.
     ///
     /// The range includes `from` and excludes `to`; nil means no end.
     public func compact(from: [UInt8] = [], to: [UInt8]? = nil) throws(StorageError) {
@@ -134,7 +134,7 @@ extension LSMStore {
         for number in removed { try? fileSystem.remove(path(.table(number))) }
     }
 
-    /// A full disk only pauses compaction: what is there stays good and readable. Anything else ends all writing.
+    /// A full disk only pauses compaction, unless a sync reported it. Anything else ends all writing.
     private func fail(
         _ error: StorageError, _ maintenance: inout Maintenance
     ) throws(StorageError) {

@@ -120,7 +120,7 @@ extension LSMStore {
         return tables
     }
 
-    /// Removes tables that no manifest names and manifests that CURRENT no longer names.
+    /// Removes tables that the current manifest does not name and manifests that CURRENT no longer names.
     private static func removeGarbage(
         _ files: [StoreFile], _ state: ManifestState, _ directory: String, _ fileSystem: any FileSystem
     ) throws(StorageError) {

@@ -20,8 +20,7 @@ extension LSMStore {
     }
 
     /// While a sealed memtable is being flushed, the active one may grow by 1/16 of the bytes flushed so far. At most
-    /// one full memtable is in memory as long as the disk keeps up. Writers below 1/16 of the disk's rate are not
-    /// delayed.
+    /// one full memtable is in memory as long as the disk keeps up. Writers within that allowance are not delayed here.
     /// - Parameter filled: bytes in the active memtable.
     func paceOverlap(filled: Int) {
         let allowed = options.memtableBytes / Self.overlapStart + writtenOut.load(ordering: .relaxed) / Self.overlap

@@ -37,8 +37,8 @@ public struct StandaloneOptions: Sendable, Hashable {
 /// try store.write(batch, durability: .power)
 /// ```
 ///
-/// If the disk is too full to reserve space, for example for a log segment, the write may be retried. Any later error
-/// makes the store read-only until it is reopened. That includes a hash log that fails to apply a logged write.
+/// If the disk is too full to reserve space, for example for a log segment, the write may be retried. An error later in
+/// the write makes the store read-only until it is reopened. That includes a hash log that fails to apply it.
 ///
 /// Any thread may write and read. One background thread calls ``performMaintenance()``.
 public final class StandaloneStore: Sendable {

@@ -77,7 +77,7 @@ public struct RowFigure: Sendable {
     private static let top = 24.0
     private static let labelWidth = 44.0
 
-    /// Creates a figure whose axis covers the values of all rows.
+    /// Creates a figure whose axis covers the positive, finite values of all rows.
     public init(
         _ label: String, _ kind: Scale.Kind, _ unit: Scale.Unit, legend: [(style: String, name: String)], rows: [Row]
     ) {

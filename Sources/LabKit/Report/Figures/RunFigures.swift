@@ -52,7 +52,7 @@ public enum RunFigures {
                 + "the rate was not kept.")
     }
 
-    /// Each trial of a failover as a strip, from the fault to the first write that was answered again.
+    /// Draws up to 120 failover trials as strips, from the fault to the first write that was answered again.
     public static func failover(_ report: RunReport) -> RunFigure? {
         guard let failover = report.failover, !failover.trials.isEmpty else { return nil }
         // The fastest first: many strips then show how the times are distributed.
@@ -102,7 +102,8 @@ public enum RunFigures {
         trial.firstSuccessSeconds ?? trial.gapSeconds
     }
 
-    /// Draws each scenario that has a series. `ranges` overrides the axis ranges, by scenario name.
+    /// Draws the scenarios that have a series. A complete run omits those without a result. `ranges` overrides the axis
+    /// ranges, by scenario name.
     public static func scenarios(
         _ report: RunReport, ranges: [String: ScenarioFigure.Range] = [:]
     ) -> [RunFigure] {

@@ -4,7 +4,7 @@ import Raft
 import StrataProtocol
 import SwiftProtobuf
 
-/// Version of the peer protocol; nodes of different versions refuse each other.
+/// Version of the peer protocol; nodes with different protocol versions refuse each other.
 let peerProtocolVersion: UInt32 = 2
 
 extension Strata_V1_PeerIdentity {

@@ -82,7 +82,7 @@ struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         try await receive(request, lane: .snapshot, context: context)
     }
 
-    /// Logs the reason, and returns an error that tells nothing, not even the version of the protocol.
+    /// Logs the reason with back-off, and returns an error that tells neither the reason nor the protocol's version.
     private func refuseCertificate(of connection: AcceptedConnection?, _ why: String) -> RPCError {
         // Without a connection the caller has gone meanwhile, and nothing is known of its certificate.
         if let host = connection?.host, refused.isWorthALine("\(host) \(why)", why, now: MonotonicClock.now()) {

@@ -25,7 +25,7 @@ struct LaneWriter: Sendable {
     /// Whether ``writeNow(_:)`` can write anything.
     var writesDirectly: Bool { socket != nil }
 
-    /// Writes as much of a frame as the connection takes at once, on the caller's thread.
+    /// Writes as much of a frame as the connection takes at once, on the caller's thread. Under TLS it writes nothing.
     /// - Returns: the bytes left for the event loop; nil if none are left, or if a failure is closing the connection.
     func writeNow(_ frame: [UInt8]) -> ByteBuffer? {
         guard let socket else { return PeerFrames.frame(frame, allocator: channel.allocator) }

@@ -64,8 +64,8 @@ final class PeerDial: Sendable {
         state.withLock { $0.refusal = why }
     }
 
-    /// Translates BoringSSL's reason, which NIOSSL gives as text only. Nil for a connection that merely broke: the
-    /// peer may be restarting, and is dialled again at once.
+    /// Translates BoringSSL's reason, which NIOSSL gives as text only. Nil for a connection that merely broke: the peer
+    /// may be restarting, and is dialled again soon.
     static func refusal(inTLSError text: String) -> String? {
         if text.contains("CERTIFICATE_VERIFY_FAILED") {
             return "its certificate has expired, is not valid yet, or is not signed by an authority in --tls-authority"

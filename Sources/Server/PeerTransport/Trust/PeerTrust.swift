@@ -13,7 +13,7 @@ enum PeerTrust: Hashable, Sendable {
     /// The other end is no peer, whatever it says.
     case stranger(why: String)
 
-    /// The only sentence that a stranger hears, whatever the reason.
+    /// The sentence that `PeerService` answers when it refuses a certificate, whatever the reason.
     static let strangerSentence = "peers need TLS and a node certificate for their own name"
 
     /// - Parameter mode: of this node; nil without TLS.
@@ -69,7 +69,7 @@ enum PeerTrust: Hashable, Sendable {
         }
     }
 
-    /// Whether a refusal from the other end may end this node. Only a member may tell a member that it was removed.
+    /// Whether a refusal from the other end may end this node. Under TLS, only a member may dismiss a member.
     func mayDismiss(from cluster: FormedCluster?) -> Bool {
         switch self {
         case .unverified: true

@@ -65,7 +65,7 @@ extension AccessRefusal: RPCErrorConvertible {
 
     var rpcErrorMessage: String { sentence }
 
-    /// The code tells clients that nothing was stored and that they may send the request again.
+    /// For a temporary refusal, a code that tells clients that nothing was stored and that they may try again.
     var rpcErrorMetadata: Metadata {
         guard reason == .limited || reason == .unavailable else { return [:] }
         return [StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorNotEnoughReplicas.rawValue)"]

@@ -22,8 +22,8 @@ struct AccessSettings: Sendable {
     var userRate = RequestLimits.Rate()
     /// 0: no limit.
     var userConnectionsMax = 0
-    /// The domain names, in lower case, that `Host` may hold in an HTTP request; nil for any. No flag sets them.
-    /// The node derives them from its HTTP addresses when it is neither secured nor started with --insecure-listen.
+    /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. No flag sets them. The
+    /// node derives them from its HTTP addresses when it is neither secured nor started with --insecure-listen.
     var hostNames: Set<String>?
 }
 

@@ -16,11 +16,11 @@ struct AccessClock: Sendable {
 
 /// Finds out who calls. A node has one, which its gRPC, HTTP and RESP listeners share.
 final class Authenticator: Sendable {
-    /// Checks, limits and records nothing.
+    /// Checks no credentials, limits no rates and keeps no audit log.
     static let off = Authenticator(AccessSettings())
 
     let settings: AccessSettings
-    /// False when there is nothing to check, to limit or to record. Front ends then use ``Caller/unchecked``.
+    /// False without authentication, rate limits and an audit log. Front ends then skip identifying callers.
     let isActive: Bool
     let connections: ConnectionGate
     let hasher: PasswordHasher

@@ -15,16 +15,16 @@ final class Caller: Sendable {
 
     /// The kinds of callers.
     enum Identity: Sendable {
-        /// May do nothing.
+        /// Has no permissions, and may use public routes only.
         case stranger
         /// May do everything, because the node does not require authentication.
         case anyone
-        /// Another member of the cluster. It has no permissions.
+        /// Another member of the cluster. It has no permissions, but may call `DescribeNode`.
         case node
         case user(name: String, id: UInt64, Proof)
     }
 
-    /// Stands for every caller of a node that checks, limits and records nothing.
+    /// Stands for a caller of a node whose authenticator is not active.
     static let unchecked = Caller(.anyone, RequestOrigin(listener: .grpc), .off)
     /// Stands for a caller who has not been identified.
     static let stranger = Caller(.stranger, RequestOrigin(listener: .http), .off)

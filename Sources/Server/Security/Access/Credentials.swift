@@ -25,7 +25,7 @@ extension RequestOrigin {
 enum Credentials: Sendable {
     case password(user: String, [UInt8])
     case token(String)
-    /// Refused as wrong, and never taken for no credentials at all.
+    /// Refused as wrong, not treated as absent, unless authentication is off.
     case malformed
 
     /// Bytes of an `authorization` field.

@@ -14,7 +14,7 @@ struct GRPCRule: Sendable {
     enum Shape: Sendable {
         /// Once, for the only request.
         case unary
-        /// For the only request, and again before each answer.
+        /// For the only request, and again before each write of answers.
         case download
         /// For each request of the stream.
         case upload
@@ -57,7 +57,7 @@ struct GRPCRule: Sendable {
         }
     }
 
-    /// Asks for valid credentials only.
+    /// Asks for valid credentials only. A node's certificate does not count.
     static func authenticated<Input: Sendable>(_ type: Input.Type, _ shape: Shape = .unary) -> GRPCRule {
         GRPCRule(type, shape) { try $1.requireAuthenticated() }
     }

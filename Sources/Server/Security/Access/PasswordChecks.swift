@@ -55,7 +55,7 @@ final class PasswordChecks: Sendable {
         self.now = now
     }
 
-    /// Checks a password. Identical attempts from one address share one hash.
+    /// Checks a password. Identical concurrent attempts from one address share one hash, unless it is suspended.
     /// - Parameter stored: nil if there is no such user, or if the user has no password.
     func check(_ password: [UInt8], of name: String, stored: PasswordHash?, from host: String) async -> Verdict {
         guard AccessLimits.isName(name), password.count <= PasswordHasher.passwordBytesMax else { return .wrong }

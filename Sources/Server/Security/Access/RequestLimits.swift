@@ -51,7 +51,7 @@ final class RequestLimits: Sendable {
     private let userConnectionsMax: Int
     private let now: @Sendable () -> UInt64
     private let state: Mutex<State>
-    /// The open connections on which each user has signed in.
+    /// The open connections on which each user has signed in; empty if their number is not limited.
     private let connections = Mutex<[String: Set<ObjectIdentifier>]>([:])
 
     init(_ settings: AccessSettings, now: @escaping @Sendable () -> UInt64) {

@@ -42,7 +42,7 @@ final class AcceptedConnection: Sendable {
         return (network.ipAddress ?? ip) + "/64"
     }
 
-    /// Whether the node is secured and has seen no valid credentials on this connection.
+    /// Whether the node is secured and has not admitted a user or a peer on this connection yet.
     var isUnauthenticated: Bool { awaitsAuthentication.load(ordering: .relaxed) }
     /// Whether a TLS handshake is done.
     var isEncrypted: Bool { handshake.withLock { $0.isDone } }

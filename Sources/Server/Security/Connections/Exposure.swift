@@ -25,7 +25,7 @@ struct Exposure: Hashable, Sendable {
 }
 
 extension ServerConfiguration {
-    /// Whether every connection needs TLS and credentials.
+    /// Whether the node requires TLS and, except on public HTTP routes, credentials.
     var isSecured: Bool { tls?.mode == .require && access.mode == .require }
 
     var exposure: Exposure {

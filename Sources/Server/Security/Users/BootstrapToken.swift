@@ -59,7 +59,7 @@ final class BootstrapToken: Service {
         try? await gracefulShutdown()
     }
 
-    /// Reads or makes the file while the cluster has no user, and removes the node's own file afterwards. Blocks.
+    /// Reads or makes the file until the bootstrap, and removes the node's own file afterwards. Blocks.
     /// - Returns: whether it has to be called again.
     func reconcile() -> Bool {
         guard let table = authenticator.table() else { return true }

@@ -50,7 +50,7 @@ struct RolesDocument: Codable, Sendable {
 
 /// The answer to `GET /whoami`.
 struct CallerDocument: Encodable, Sendable {
-    /// Empty for a caller without credentials, on a node that does not require any.
+    /// Empty if authentication is off, or if it is optional and the caller gave no credentials.
     var user: String
     var roles: [String]
     var permissions: [String]

@@ -96,7 +96,7 @@ final class BlockCache: @unchecked Sendable {
     /// Blocks that were read from disk and offered to the cache.
     var misses: UInt64 { inserted.load(ordering: .relaxed) }
 
-    /// Changes the budget. Later inserts evict any excess.
+    /// Changes the budget. The next insert that gets a slot evicts the excess, except pinned blocks.
     func setCapacity(_ bytes: Int) { capacity.store(bytes, ordering: .relaxed) }
 
     /// Pins the block at this place, or nil when it is not here.
@@ -152,7 +152,7 @@ final class BlockCache: @unchecked Sendable {
         return BlockPin(bytes: bytes, slot: slot, isKnown: false)
     }
 
-    /// A slot of the set, emptied and marked busy, or nil when all are pinned.
+    /// A slot of the set, emptied and marked busy, or nil when all stay pinned, busy or recently used.
     private func claim(in set: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer? {
         // Round 0 looks for an empty slot. Later rounds decrement the clocks and evict a block at zero.
         for round in 0...Self.clockRounds + 1 {
@@ -170,7 +170,7 @@ final class BlockCache: @unchecked Sendable {
         return nil
     }
 
-    /// Frees blocks until the budget holds, walking over all sets like the hand of a clock.
+    /// Frees unpinned blocks until the budget holds, walking over all sets like a clock's hand, at most four times.
     private func shrink() {
         var steps = (Self.clockRounds + 1) * (setMask + 1) * Self.ways
         while used.load(ordering: .relaxed) > capacity.load(ordering: .relaxed), steps > 0 {

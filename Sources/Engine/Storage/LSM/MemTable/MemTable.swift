@@ -18,7 +18,7 @@ final class MemTable: Sendable {
         }
     }
 
-    /// The most bytes that a batch can take.
+    /// The most bytes that a batch can take in the skip list.
     static func bytesNeeded(for batch: WriteBatch) -> Int {
         batch.bytes.count + batch.count * SkipList.bytesNeeded(keyBytes: 0, valueBytes: 0)
     }

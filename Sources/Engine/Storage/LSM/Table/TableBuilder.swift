@@ -6,7 +6,7 @@ internal import FileIO
 
 /// Shape of new tables.
 struct TableOptions: Hashable, Sendable {
-    /// Bytes of a data block before its trailer; a single larger entry makes a larger block.
+    /// Bytes of a data block before its trailer; a larger entry or many versions of one key make a larger block.
     var blockBytes: Int
     var bloomBitsPerKey: Int
     /// Applies to data blocks. A block that shrinks by less than 1/8 is stored uncompressed.

@@ -93,7 +93,7 @@ struct TableFooter: Hashable {
         self = footer
     }
 
-    /// A higher version number counts as damage, not as a future format.
+    /// In a footer with a wrong checksum, a higher version number counts as damage, not as a future format.
     private static let versionMax: UInt32 = 1000
 
     private struct Fields {

@@ -23,7 +23,7 @@ enum StoreFile: Hashable {
         }
     }
 
-    /// Nil for a name that no store makes.
+    /// Nil for a name that has none of these forms, or whose number is out of range.
     init?(_ name: String) {
         if name == "CURRENT" {
             self = .current

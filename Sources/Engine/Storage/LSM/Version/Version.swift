@@ -14,7 +14,7 @@ final class Version: Sendable {
     /// Level 0 newest first, deeper levels by smallest key.
     let levels: [[Table]]
     private let sizes: [UInt64]
-    /// Bytes of all indexes and filters.
+    /// Bytes of all indexes and filters, without the parts of two-level indexes.
     let pinnedBytes: Int
     /// The range deletes of all tables.
     let rangeDeletes: [RangeTombstones]

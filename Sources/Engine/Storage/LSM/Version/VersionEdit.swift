@@ -64,7 +64,7 @@ struct VersionEdit: Hashable {
 
     init() {}
 
-    /// - Returns: nil for bytes that no version-1 writer makes.
+    /// - Returns: nil for an unknown tag or a malformed field.
     init?(_ buffer: UnsafeRawBufferPointer) {
         var reader = BufferReader(buffer)
         while reader.remaining > 0 {
@@ -122,7 +122,7 @@ struct ManifestState: Hashable {
         tables.append(contentsOf: edit.added)
     }
 
-    /// Describes an inconsistency that no valid store can have, even if the checksums match; nil if there is none.
+    /// Describes an inconsistency that no valid store can have, even if the checksums match; nil if none is found.
     var contradiction: String? {
         guard nextNumber < StorageLimits.countMax, applied.index < StorageLimits.countMax,
             lastSequence <= SkipList.sequenceMax

@@ -33,8 +33,8 @@ final class FrameSender: @unchecked Sendable {
         return droppedCount
     }
 
-    /// Writes as much of a frame as fits on the caller's thread, which has it in its CPU cache, and queues the rest.
-    /// Drops the frame if the queue is full. Never waits for the peer.
+    /// If nothing is queued, writes as much of a frame as fits on the caller's thread, which has it in its CPU cache.
+    /// Queues the rest. Drops the frame if the queue is full or the sender has stopped. Never waits for the peer.
     func push(_ frame: [UInt8]) {
         condition.lock()
         defer { condition.unlock() }
