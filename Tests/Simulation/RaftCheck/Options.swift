@@ -4,7 +4,7 @@ import Raft
 
 let usage = """
     RaftCheck seeds [--from N] [--count N] [--events N] [--threads N] [--minutes N] [--metrics FILE]
-    RaftCheck replay SEED EVENTS [KINDS LEFT OUT, COMMA SEPARATED]
+    RaftCheck replay SEED EVENTS [KINDS LEFT OUT, COMMA SEPARATED] [--trace N|all]
     RaftCheck regressions --file FILE
     RaftCheck scenarios --folder FOLDER [--rewrite 1]
     RaftCheck worlds [--states N] [--name NAME] [--threads N]

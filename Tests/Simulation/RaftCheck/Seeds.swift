@@ -93,15 +93,30 @@ private func requireCoverage(_ sum: Outcome) throws(CheckError) {
     }
 }
 
+/// Runs one seed. Prints the end of its trace if it fails, or if `--trace` asks for it.
 func replay(_ arguments: ArraySlice<String>) throws(CheckError) {
-    guard let run = SeedRun(arguments.map { Substring($0) }) else { throw CheckError(usage) }
+    let words = arguments.prefix { !$0.hasPrefix("--") }
+    guard let run = SeedRun(words.map { Substring($0) }) else { throw CheckError(usage) }
+    let options = try Options(arguments.dropFirst(words.count))
+    let tracesAll = options.text("--trace") == "all"
+    let lineCount = tracesAll ? 0 : try options.number("--trace", 40)
     noteRunning(run.seed, 0)
     // A run that hangs counts as failed.
     alarm(120)
+    func printTrace() {
+        if lineCount > 0 { print(run.lastTraceLines(lineCount).joined(separator: "\n")) }
+    }
+    // A trap ends the process without flushing its output.
+    func printAtOnce(_ line: String) {
+        print(line)
+        fflush(nil)
+    }
     do {
-        let simulation = try run.simulate()
+        let simulation = try tracesAll ? run.simulate(trace: printAtOnce) : run.simulate()
+        if options.text("--trace") != nil { printTrace() }
         print("seed \(run.seed) holds; hash \(simulation.eventHash)")
     } catch {
+        printTrace()
         throw CheckError("FAILED \(run.command): \(error)")
     }
 }

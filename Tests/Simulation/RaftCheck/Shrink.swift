@@ -49,7 +49,7 @@ private func halve(_ run: inout SeedRun) throws(CheckError) {
 }
 
 private func fails(_ run: SeedRun) throws(CheckError) -> Bool {
-    let words = ["RaftCheck", "replay"] + run.command.split(separator: " ").map(String.init) + mutantArguments
+    let words = "RaftCheck replay \(run.command) --trace 0".split(separator: " ").map(String.init) + mutantArguments
     var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) }
     arguments.append(nil)
     defer { for argument in arguments { free(argument) } }

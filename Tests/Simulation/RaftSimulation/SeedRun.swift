@@ -29,13 +29,16 @@ package struct SeedRun: Sendable {
 
     /// Runs with faults, then checks two continuations: a minority dies, and everything heals. Throws
     /// ``SimulationFailure`` when an invariant breaks or the group makes no progress.
-    package func simulate() throws -> Simulation {
+    ///
+    /// - Parameter trace: receives one line before each event. It does not change the run.
+    package func simulate(trace: ((String) -> Void)? = nil) throws -> Simulation {
         let simulation = try Simulation(seed: seed)
-        try simulation.run(events: events, without: without)
+        simulation.trace = trace
+        try simulation.phase("faults") { try simulation.run(events: events, without: without) }
         let bereaved = Simulation(copying: simulation)
-        try bereaved.loseMinority()
+        try bereaved.phase("minority loss") { try bereaved.loseMinority() }
         simulation.counts.liveTicksMax = bereaved.counts.liveTicksMax
-        try simulation.heal()
+        try simulation.phase("healing") { try simulation.heal() }
         simulation.counts.recoveries = simulation.nodes.reduce(0) { $0 + $1.recoveries }
         return simulation
     }

@@ -44,6 +44,8 @@ package final class Simulation {
     var transfers: [(number: Int, sender: Int, incarnation: Int, peer: NodeID, index: LogIndex)] = []
     /// A record of sent messages and read results; nil turns recording off.
     var journal: [String]?
+    /// Receives one line for each event; nil turns tracing off.
+    var trace: ((String) -> Void)?
     var appliesWhenSettling = true
     /// Events so far.
     package private(set) var eventCount = 0
@@ -94,6 +96,7 @@ package final class Simulation {
         counts = other.counts
         (nextPayload, nextContext, nextTransfer) = (other.nextPayload, other.nextContext, other.nextTransfer)
         transfers = other.transfers
+        trace = other.trace
         eventCount = other.eventCount
         eventHash = other.eventHash
     }
@@ -202,6 +205,7 @@ package final class Simulation {
     // MARK: Steps
 
     func start(_ node: Int) throws {
+        note(node, "restart")
         let disk = nodes[node].disk
         nodes[node].core = RaftCore(
             id: nodes[node].id, configuration: disk.baseConfiguration, restored: disk.restored,
@@ -221,6 +225,7 @@ package final class Simulation {
 
     func crash(_ node: Int) {
         guard nodes[node].core != nil else { return }
+        note(node, "crash")
         counts.crashes += 1
         nodes[node].core = nil
         let kept = random.next(in: 0..<nodes[node].jobs.count + 1)
@@ -254,6 +259,7 @@ package final class Simulation {
         guard nodes[node].core != nil, !nodes[node].isPaused else { return }
         let reader = reader(node)
         let before = checks.before(nodes[node])
+        note(node, input.traceText)
         nodes[node].step(input, reader)
         if let attached, nodes[node].ready.snapshot != nil, attached.message.kind == .snapshot {
             nodes[node].stagedState = attached.state
@@ -265,6 +271,7 @@ package final class Simulation {
     func propose(_ node: Int) throws {
         guard nodes[node].core != nil, !nodes[node].isPaused else { return }
         let count = random.next(in: 1..<4)
+        note(node, "propose \(count) entries")
         var entries: [ProposedEntry] = []
         var payloads: [UInt64] = []
         for _ in 0..<count {
@@ -325,6 +332,7 @@ package final class Simulation {
     /// Takes everything out of `ready`, as a host does at the end of a turn.
     func drain(_ node: Int) throws {
         guard nodes[node].core != nil, !nodes[node].isPaused else { return }
+        if trace != nil && nodes[node].hasOutput { note(node, "drain") }
         let ready = nodes[node].ready
         let staged = nodes[node].staged
         var job = StorageJob()

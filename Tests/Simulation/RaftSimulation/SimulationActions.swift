@@ -23,6 +23,7 @@ extension Simulation {
         case .pause:
             let node = isContested ? leaderOrAny(node) : node
             guard nodes[node].core != nil else { return }
+            note(node, "pause")
             nodes[node].isPaused = true
             counts.pauses += 1
         case .resume:
@@ -86,6 +87,7 @@ extension Simulation {
         }
         let isLost = isCut(message.message) || nodes[node].core == nil
         mix(UInt64(message.message.kind.rawValue) << 16 ^ message.message.term << 8 ^ message.message.index)
+        if isLost { note(node, "miss \(message.message.text)") }
         if !isLost { try step(node, message.input, attached: message) }
         settleTransfer(message, isDelivered: !isLost)
     }
@@ -94,6 +96,7 @@ extension Simulation {
     func sync(_ node: Int, jobsMax: Int = .max) throws {
         let count = min(nodes[node].jobs.count, calm ? jobsMax : random.next(in: 1..<4))
         if count == 0 || nodes[node].core == nil || nodes[node].isPaused { return }
+        note(node, "sync \(count) jobs")
         var hardState: [Input] = []
         var position: [Input] = []
         for _ in 0..<count {
@@ -139,6 +142,7 @@ extension Simulation {
         if limit <= nodes[node].applied { return }
         let ahead = Int(limit - nodes[node].applied)
         let target = nodes[node].applied + UInt64(calm ? ahead : random.next(in: 1..<ahead + 1))
+        note(node, "apply through \(target)")
         while nodes[node].applied < target {
             let next = nodes[node].applied + 1
             guard let entry = nodes[node].entry(at: next) else {
@@ -163,6 +167,7 @@ extension Simulation {
         let point = SnapshotPoint(index: applied, term: term)
         try drain(node)
         guard nodes[node].base.index < applied, nodes[node].core?.term(at: applied) == term else { return }
+        note(node, "compact through \(applied)")
         nodes[node].core?.compact(through: applied)
         nodes[node].log.removeFirst(Int(applied - nodes[node].base.index))
         nodes[node].base = point

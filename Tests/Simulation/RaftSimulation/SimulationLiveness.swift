@@ -57,6 +57,7 @@ extension Simulation {
         if disk.lastIndex == 0 { return }
         let kept = UInt64(random.next(in: 0..<max(disk.log.count, 1)))
         nodes[node].disk.lose(after: percent(30) ? 0 : disk.base.index + kept, initial: initial)
+        note(node, "lose the log after \(nodes[node].disk.lastIndex)")
         counts.losses += 1
     }
 
@@ -102,6 +103,7 @@ extension Simulation {
 
     /// Takes a node out of service permanently.
     func bury(_ node: Int) {
+        if !nodes[node].isRetired { note(node, "retire") }
         nodes[node].core = nil
         nodes[node].isRetired = true
         nodes[node].isPaused = false

@@ -54,6 +54,7 @@ extension Simulation {
         guard nodes[node].core != nil, !nodes[node].isPaused else { return nil }
         let reader = reader(node)
         let before = checks.before(nodes[node])
+        note(node, "propose \(change.traceText)")
         var payloads = [encode(change)]
         var refused: ConfigurationRefused?
         do throws(ConfigurationRefused) {
