@@ -120,6 +120,27 @@ import Testing
         #expect(try saved.scan(from: [], to: nil, limit: .max).count == 2500)
     }
 
+    @Test(arguments: ["data", "data/store"]) func aSalvageRefusesAFolderInUse(folder: String) throws {
+        let (system, _) = try Self.sample(.lsm)
+        let lock = try system.lock(folder)
+        defer { lock.release() }
+        #expect(throws: StorageError.self) {
+            try StorageSalvage.salvage(
+                "data", to: "saved", fileSystem: system, options: Self.options().store,
+                logSegmentBytes: Self.options().logSegmentBytes)
+        }
+        #expect(try !system.exists("saved"))
+    }
+
+    @Test func aSalvageNeedsNoWritableLockFile() throws {
+        let (system, model) = try Self.sample(.lsm)
+        system.failNext(operation: .open, reason: .other, pathSuffix: "data/store/LOCK")
+        let report = try StorageSalvage.salvage(
+            "data", to: "saved", fileSystem: system, options: Self.options().store,
+            logSegmentBytes: Self.options().logSegmentBytes)
+        #expect(report.keys == model.values.count)
+    }
+
     @Test func dumpsAreTables() throws {
         let (system, _) = try Self.sample(.lsm)
         let manifest = try #require(try system.files(in: "data/store").first { $0.contains("MANIFEST") })
