@@ -1,7 +1,8 @@
 // The append-only file of version edits. Each edit is synced before anything relies on it, and each record contains its
 // own position. A broken record followed by a valid one is therefore corruption, while a broken last record is a torn,
 // unacknowledged append. An empty, unsynced record (the seal) follows each appended edit as a sync marker, so that
-// damage to the last edit is detected too.
+// damage to the last edit is detected too. A seal is synced together with the next edit, so a power cut may lose it and
+// keep that edit. This is the only broken record that a valid one may follow.
 import Base
 internal import CEngine
 internal import FileIO
@@ -109,6 +110,10 @@ extension Manifest {
         var position = 0
         while position < bytes.count {
             guard let payload = payload(in: bytes, at: position, manifest: number) else {
+                if state != nil, isTornSeal(in: bytes, at: position, manifest: number) {
+                    position += headerBytes
+                    continue
+                }
                 try checkTornTail(bytes, from: position, number: number, path: path)
                 break
             }
@@ -164,6 +169,16 @@ extension Manifest {
         let end = position + headerBytes + Int(header.count)
         guard checksum(bytes[position + 4..<end], manifest: manifest) == header.checksum else { return nil }
         return position + headerBytes..<end
+    }
+
+    /// True if the broken record at `position` has the size of a seal and exactly one valid record follows it.
+    /// A second one would prove that the seal was synced.
+    private static func isTornSeal(in bytes: [UInt8], at position: Int, manifest: UInt64) -> Bool {
+        let edit = position + headerBytes
+        guard payload(in: bytes, at: edit, manifest: manifest) != nil else { return false }
+        return stride(from: edit + 8, to: bytes.count, by: 8).allSatisfy {
+            payload(in: bytes, at: $0, manifest: manifest) == nil
+        }
     }
 
     /// Throws if a valid record follows the broken one, because the damage is then not a torn tail.
