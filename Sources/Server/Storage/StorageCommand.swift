@@ -104,7 +104,7 @@ struct StorageRepairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair", abstract: "Copies what is readable of a damaged store, or accepts what a replica lost.",
         discussion: """
-            With --salvage the damaged folder is only read. The new store can lack writes that were acknowledged, so a \
+            With --salvage the damaged data is only read. The new store can lack writes that were acknowledged, so a \
             node of a cluster does better to start with an empty folder and catch up from its peers. With \
             --accept-loss a lone replica that a node refuses goes on with the entries that are left at the front of \
             its log, and the key-value group with what is left of its store and its log; what is damaged is kept \

@@ -1,6 +1,6 @@
-// A salvage never writes to the damaged folder. It needs a readable manifest or checkpoint, and reports the data that
-// it can't read. The result may lack acknowledged writes, so a cluster node should rather start empty and catch up from
-// its peers.
+// A salvage changes no file in the damaged folder, except LOCK. It needs a readable manifest or checkpoint, and reports
+// the data that it can't read. The result may lack acknowledged writes, so a cluster node should rather start empty and
+// catch up from its peers.
 public import FileIO
 internal import SegmentedLog
 
@@ -22,7 +22,7 @@ public enum StorageSalvage {
     private static let batchOperations = 1000
 
     /// Copies every readable key of the store in `directory`, with its log when it has one of its own, into a new store
-    /// of the same kind in `destination`, which must not exist or be empty.
+    /// of the same kind in `destination`, which must not exist or be empty. Fails if the store is open.
     ///
     /// Skips a table or data file that can't be opened. Holds all keys and one batch of values in memory.
     public static func salvage(
@@ -31,6 +31,10 @@ public enum StorageSalvage {
     ) throws(StorageError) -> SalvageReport {
         let isAlone = try disk { () throws(FileIOError) in try fileSystem.exists(directory + "/log") }
         let source = isAlone ? directory + "/store" : directory
+        let outerLock = try isAlone ? lock(directory, fileSystem) : nil
+        defer { outerLock?.release() }
+        let storeLock = try lock(source, fileSystem)
+        defer { storeLock?.release() }
         guard let engine = try StorageInspection.engine(of: source, fileSystem: fileSystem) else {
             throw .missingFile(path: "\(source)/CURRENT or CHECKPOINT")
         }
@@ -65,6 +69,21 @@ public enum StorageSalvage {
         try target.finish(at: applied)
         report.keys = target.sequences.values.count { $0.isPut }
         return report
+    }
+
+    /// Locks a folder that has a LOCK file. Fails only if the lock is held: a damaged disk is often read-only or full,
+    /// and that must not prevent a salvage.
+    private static func lock(
+        _ directory: String, _ fileSystem: any FileSystem
+    ) throws(StorageError) -> (any DirectoryLock)? {
+        try disk { () throws(FileIOError) -> (any DirectoryLock)? in
+            do throws(FileIOError) {
+                return try fileSystem.exists(directory + "/LOCK") ? fileSystem.lock(directory) : nil
+            } catch {
+                if error.reason == .locked { throw error }
+                return nil
+            }
+        }
     }
 
     /// The new store, and which version of each key it has.
