@@ -217,6 +217,27 @@ import Testing
         }
     }
 
+    @Test func batchesStayWithinTheLimitOfTheClient() async throws {
+        try await FakeCluster.with(nodes: 1) { cluster, addresses in
+            var limited = ClientOptions.patient
+            limited.batchBytesMax = 1_000
+            let client = try StrataClient(endpoints: addresses, options: limited)
+            // A batch is sent only when it is full or the producer ends.
+            var options = ProducerOptions()
+            options.linger = .seconds(3_600)
+            let values = (0..<6).map { String(repeating: "\($0)", count: 400) }
+            try await client.withProducer(options) { producer in
+                for value in values {
+                    _ = try await producer.enqueue(OutgoingRecord(value: value), to: "events", partition: 0)
+                }
+            }
+            let stored = cluster.state.withLock { $0.batches }
+            #expect(try Self.values(stored) == values)
+            #expect(stored.allSatisfy { $0.count <= 1_000 })
+            await client.close()
+        }
+    }
+
     @Test func aCancelledProducerAnswersEverybody() async throws {
         try await FakeCluster.with(nodes: 1, script: { _ in .hang }) { _, addresses in
             let client = try client(addresses)
