@@ -93,6 +93,8 @@ struct BackupFolder {
             try manifest.checksum == manifest.expectedChecksum()
         else { throw refusal(Self.manifestName, "can't be read or was altered") }
         for group in manifest.groups {
+            // A restore names the store's folder after the format.
+            try checkStaysInside("\(group.name)/\(group.format)")
             for file in group.files { try check(file, in: group.name) }
         }
         return manifest
@@ -100,13 +102,19 @@ struct BackupFolder {
 
     private func check(_ file: BackupManifest.File, in group: String) throws {
         let name = "\(group)/\(file.name)"
-        guard !name.split(separator: "/").contains("..") else { throw refusal(name, "leads elsewhere") }
+        try checkStaysInside(name)
         guard try fileSystem.exists("\(path)/\(name)") else { throw refusal(name, "is missing") }
         let found = try SnapshotManifest.File(file.name, in: folder(of: group), fileSystem)
         guard found.byteCount == file.byteCount else {
             throw refusal(name, "has \(found.byteCount) bytes, not \(file.byteCount)")
         }
         guard found.checksum == file.checksum else { throw refusal(name, "was altered: its checksum does not match") }
+    }
+
+    private func checkStaysInside(_ name: String) throws {
+        // Split bytes: a slash and a combining mark form one `Character`.
+        let parts = name.utf8.split(separator: UInt8(ascii: "/"))
+        guard !parts.contains(where: { $0.elementsEqual("..".utf8) }) else { throw refusal(name, "leads elsewhere") }
     }
 
     private func refusal(_ name: String, _ what: String) -> CommandError {

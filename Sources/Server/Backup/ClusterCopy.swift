@@ -141,14 +141,21 @@ private final class CopyWriter: Sendable {
         self.fileSystem = fileSystem
     }
 
-    func write(_ bytes: [UInt8], to name: String) throws {
-        guard !name.isEmpty, !name.contains("/"), name != ".." else {
+    /// Returns the path of a file that the server names. Throws if it is not in the folder.
+    private func path(of name: String) throws -> String {
+        // Compare bytes: a slash and a combining mark form one `Character`.
+        guard !name.isEmpty, !name.utf8.contains(UInt8(ascii: "/")), name != ".." else {
             throw ClientError(.invalid, "the server names a file '\(name)', which leads elsewhere")
         }
+        return "\(folder)/\(name)"
+    }
+
+    func write(_ bytes: [UInt8], to name: String) throws {
+        let path = try path(of: name)
         try open.withLock { open in
             if open?.name != name {
                 try open?.file.sync()
-                open = Open(name: name, file: try fileSystem.open("\(folder)/\(name)", .create))
+                open = Open(name: name, file: try fileSystem.open(path, .create))
             }
             try open?.file.write(bytes: bytes, at: open?.position ?? 0)
             open?.position += UInt64(bytes.count)
@@ -161,8 +168,8 @@ private final class CopyWriter: Sendable {
             try open?.file.sync()
             open = nil
         }
-        for name in names where try !fileSystem.exists("\(folder)/\(name)") {
-            try fileSystem.open("\(folder)/\(name)", .create).sync()
+        for path in try names.map(path(of:)) where try !fileSystem.exists(path) {
+            try fileSystem.open(path, .create).sync()
         }
         try fileSystem.syncDirectory(folder)
     }
