@@ -24,6 +24,7 @@ final class PeerNetwork: PeerTransport {
     static let silenceCheck = Duration.milliseconds(100)
     static let silentChecks = 5
     /// The back-off limit for redialing a peer that accepts connections but sends nothing (it may be starting).
+    /// `fewestSilentChecks` applies if it is larger.
     static let silentChecksMax = 80
     /// The interval and count of the last checks of a silent connection, after a new handshake with its peer.
     static let graceLook = Duration.milliseconds(10)
@@ -332,7 +333,7 @@ final class PeerNetwork: PeerTransport {
         let arrivals = directory.arrivals.counter(of: peer)
         var heard = arrivals.value
         var checks = 0
-        let patience = silence.withLock { $0[peer] ?? fewestSilentChecks }
+        let patience = max(fewestSilentChecks, silence.withLock { $0[peer] ?? 0 })
         while true {
             try await Task.sleep(for: Self.silenceCheck)
             let value = arrivals.value
