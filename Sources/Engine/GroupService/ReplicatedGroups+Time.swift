@@ -12,7 +12,11 @@ extension ReplicatedGroups {
         for request in early.withLock({ $0.take() }) { request(false) }
         guard !isPolling.exchange(true, ordering: .acquiring) else { return }
         blocking.run { [self] in
-            for coordinator in all where statuses.outage(of: coordinator.group) == nil {
+            for coordinator in all {
+                if let outage = statuses.outage(of: coordinator.group) {
+                    coordinator.failWaiters(outage.error)
+                    continue
+                }
                 maintain(coordinator)
                 if let term = ledTerm(of: coordinator.group) {
                     advance(coordinator, term: term)
