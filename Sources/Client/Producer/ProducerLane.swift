@@ -30,6 +30,8 @@ final class ProducerLane: Sendable {
 
     let partition: UInt32
     private let options: ProducerOptions
+    /// The size at which a batch is full.
+    private let batchBytes: Int
     private let requestTimeout: Duration
     private let buffer: ProducerBuffer
     private let identities: ProducerIdentities
@@ -47,6 +49,7 @@ final class ProducerLane: Sendable {
         self.options = options
         self.buffer = buffer
         self.identities = identities
+        batchBytes = min(options.batchBytes, client.options.batchBytesMax)
         requestTimeout = client.options.requestTimeout
         pipeline = PartitionProducer(client, topic: topic, partition: partition, acks: options.acks, batchesMax: 1)
         (signals, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -57,7 +60,7 @@ final class ProducerLane: Sendable {
     func append(_ record: OutgoingRecord, timestamp: Int64, bytes: Int) -> PendingReceipt? {
         let (receipt, isNew) = state.withLock { state -> (PendingReceipt?, Bool) in
             if state.isFinished { return (nil, false) }
-            let isFull = state.batches.last.map { $0.records.byteCount + bytes > options.batchBytes } ?? true
+            let isFull = state.batches.last.map { $0.records.byteCount + bytes > batchBytes } ?? true
             if isFull {
                 let now = ContinuousClock.now
                 state.batches.append(
