@@ -23,13 +23,13 @@ public final class StoreSnapshots: SnapshotStore {
     private let store: SwitchableStore
     /// The file in which an installation stores the snapshot's membership.
     public let membershipFile: MembershipFile
-    /// The maximum bytes of log retained for lagging followers.
+    /// A cap on `SnapshotSettings.logRetainedBytes`. The log itself may be larger.
     public let logRetainedBytesMax: UInt64
     private let checkContent: @Sendable (any KeyValueStore) throws(StorageError) -> Void
 
     /// Creates the snapshot support for a store whose folder is in `directory`.
     ///
-    /// `logRetainedBytesMax` limits the log kept for lagging followers. `check` must throw if the state machine can't
+    /// `logRetainedBytesMax` caps `SnapshotSettings.logRetainedBytes`. `check` must throw if the state machine can't
     /// read its state from a received store.
     public init(
         store: SwitchableStore, membershipFile: MembershipFile, directory: String, kind: StorageEngineKind,
