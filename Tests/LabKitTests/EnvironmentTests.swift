@@ -66,6 +66,21 @@ import Testing
         #expect(throws: LabError.self) { try DiskFloor.probe(folder: folder.path + "/missing", writes: 1) }
     }
 
+    @Test func aCommandThatClosesItsOutputIsKilledWhenLate() {
+        #expect(CommandCapture.run(["sh", "-c", "exec sleep 60 >/dev/null"], deadlineSeconds: 0.5) == nil)
+    }
+
+    @Test func wallTimeBefore1970() {
+        #expect(WallTime(iso8601: "1969-12-31T23:59:59.001Z")?.milliseconds == -999)
+        #expect(WallTime(milliseconds: -1).iso8601 == "1969-12-31T23:59:59.999Z")
+        #expect(WallTime(milliseconds: -1000).iso8601 == "1969-12-31T23:59:59.000Z")
+        #expect(WallTime(milliseconds: -1).compact == "19691231T235959Z")
+    }
+
+    @Test func wallTimeRefusesAYearOutOfRange() {
+        #expect(WallTime(iso8601: "2000000000-01-01T00:00:00.000Z") == nil)
+    }
+
     @Test func wallTimeIsWrittenAsUTC() {
         let time = WallTime(milliseconds: 1_795_256_102_018)
         #expect(time.compact == "20261121T101502Z")

@@ -153,4 +153,11 @@ import Testing
         #expect(NumberText.fixed(-1.25, 1) == "-1.3")
         #expect(NumberText.fixed(0.005, 2) == "0.01")
     }
+
+    @Test func numbersWithTooManyDigitsBecomeADash() {
+        #expect(NumberText.fixed(9e14, 4) == "900000000000000.0000")
+        #expect(NumberText.fixed(9e14, 5) == "–")
+        #expect(NumberText.fixed(0, 20) == "–")
+        #expect(NumberText.rate(1e20) == "–")
+    }
 }

@@ -138,6 +138,35 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         #expect(figures.count == 4 && figures.allSatisfy { $0 > 0 })
     }
 
+    /// Ends as the closed loop does after an UNKNOWN reply or a broken connection: with a count, but no message.
+    private struct UnknownOutcomeDriver: KeyValueDriver {
+        var count: UInt64 = 1
+
+        func run<Workload: ClosedLoopWorkload>(
+            _ plan: ClosedLoopPlan, _ workload: Workload
+        ) throws(LoadGenError) -> ClosedLoopOutcome<Workload> {
+            var outcome = ClosedLoopOutcome(workload: workload)
+            outcome.counts.unknown = count
+            return outcome
+        }
+    }
+
+    @Test func unknownOutcomesFail() throws {
+        let server = try FakeRESPServer()
+        defer { server.stop() }
+        #expect(throws: LoadGenError.failed("an operation ended with an UNKNOWN reply or a broken connection")) {
+            try load.keyValue(server.address, by: UnknownOutcomeDriver(), seed: 5)
+        }
+    }
+
+    @Test func aLoadWithoutAcknowledgedWritesFails() throws {
+        let server = try FakeRESPServer()
+        defer { server.stop() }
+        #expect(throws: LoadGenError.failed("too few writes were acknowledged to measure reads")) {
+            try load.keyValue(server.address, by: UnknownOutcomeDriver(count: 0), seed: 5)
+        }
+    }
+
     /// A server that answers wrongly must not get a result, however fast it is.
     @Test func lostWritesAndErrorsFail() throws {
         let liar = try FakeRESPServer { command, _ in command[0] == "SET" ? .lose : .honest }
