@@ -1,5 +1,5 @@
 // The load that every system of a pair gets: the same closed loop, clients, keys and values, the same clock and
-// histogram. Every value that is read is checked; an error or a wrong value fails the measurement.
+// histogram. Every value that is read is checked; an error, an unknown outcome or a wrong value fails the measurement.
 import Base
 import Foundation
 import LabKit
@@ -78,6 +78,9 @@ struct PeerLoad: Sendable {
         for result in results {
             let outcome = try result.get()
             if let error = outcome.firstError { throw .failed(error) }
+            guard outcome.counts.unknown == 0 else {
+                throw .failed("an operation ended with an UNKNOWN reply or a broken connection")
+            }
             latencies.merge(outcome.service)
             ended.append(outcome.workload)
         }
