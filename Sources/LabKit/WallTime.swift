@@ -19,7 +19,8 @@ public struct WallTime: Hashable, Sendable {
         parts.tm_year = numbers[0] &- 1900
         parts.tm_mon = numbers[1] &- 1
         (parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[2], numbers[3], numbers[4], numbers[5])
-        milliseconds = Int64(timegm(&parts)) * 1000 + Int64(numbers[6])
+        // A time that overflows has another text, so the comparison refuses it.
+        milliseconds = Int64(timegm(&parts)) &* 1000 &+ Int64(numbers[6])
         guard numbers[6] < 1000, iso8601 == text else { return nil }
     }
 
@@ -37,12 +38,13 @@ public struct WallTime: Hashable, Sendable {
 
     /// The time in the form `2026-11-21T10:15:02.118Z`.
     public var iso8601: String {
-        let fraction = String(milliseconds % 1000)
+        let fraction = String((milliseconds % 1000 + 1000) % 1000)
         return formatted("%Y-%m-%dT%H:%M:%S") + "." + String(repeating: "0", count: 3 - fraction.count) + fraction + "Z"
     }
 
     private func formatted(_ pattern: String) -> String {
-        var seconds = time_t(milliseconds / 1000)
+        // Rounds down, also before 1970.
+        var seconds = time_t(milliseconds / 1000) - (milliseconds % 1000 < 0 ? 1 : 0)
         var parts = tm()
         gmtime_r(&seconds, &parts)
         return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { buffer in
