@@ -15,8 +15,8 @@ public enum NumberText {
 
     /// A rate or count of at least zero, rounded to a whole number above ten.
     public static func rate(_ value: Double) -> String {
-        guard value.isFinite, value >= 0 else { return "–" }
-        return value >= 10 ? grouped(UInt64(value.rounded())) : fixed(value, 1)
+        guard value >= 0, let whole = UInt64(exactly: value.rounded()) else { return "–" }
+        return value >= 10 ? grouped(whole) : fixed(value, 1)
     }
 
     /// Seconds as milliseconds: `0.115`, `4.92`, `391`.
@@ -37,12 +37,13 @@ public enum NumberText {
         return fixed(value, zeros + 2)
     }
 
-    /// Formats a number with `digits` digits after the point. Returns `–` for NaN and for magnitudes from 10¹⁵ on.
+    /// Formats a number with `digits` digits after the point. Returns `–` for NaN, for magnitudes from 10¹⁵ on,
+    /// and if all digits together do not fit in 64 bits.
     public static func fixed(_ value: Double, _ digits: Int) -> String {
         guard value.isFinite, abs(value) < 1e15 else { return "–" }
         var scale = 1.0
         for _ in 0..<digits { scale *= 10 }
-        let scaled = UInt64((abs(value) * scale).rounded())
+        guard let scaled = UInt64(exactly: (abs(value) * scale).rounded()), scale < 1e20 else { return "–" }
         let sign = value < 0 && scaled > 0 ? "-" : ""
         if digits == 0 { return sign + String(scaled) }
         let whole = scaled / UInt64(scale)
