@@ -15,27 +15,40 @@ public enum CommandCapture {
     static let outputBytesMax = 1 << 20
 
     /// Runs `arguments[0]`, found through PATH, with no input and errors discarded.
-    /// - Returns: nil when the program could not be started, printed more than 1 MiB, or still had its output open
-    ///   after `deadlineSeconds` (it is killed then).
+    /// - Returns: nil when the program could not be started, printed more than 1 MiB, or was still running or had its
+    ///   output open after `deadlineSeconds` (it is killed then).
     public static func run(_ arguments: [String], deadlineSeconds: Double = 10) -> Output? {
         guard let (pid, descriptor) = spawn(arguments) else { return nil }
         defer { close(descriptor) }
         let deadline = MonotonicClock.now() + UInt64(deadlineSeconds * 1e9)
-        let bytes = drain(descriptor, until: deadline)
-        if bytes == nil {
-            kill(pid, SIGKILL)
+        guard var bytes = drain(descriptor, until: deadline) else {
+            killAndReap(pid)
+            return nil
         }
-        var status: Int32 = 0
-        while waitpid(pid, &status, 0) < 0 {
-            if errno != EINTR { return nil }
-        }
-        guard var bytes else { return nil }
+        guard let status = waitStatus(of: pid, until: deadline) else { return nil }
         while let last = bytes.last, last == 10 || last == 13 || last == 32 {
             bytes.removeLast()
         }
         let signal = status & 0x7F
         return Output(
             status: signal == 0 ? (status >> 8) & 0xFF : 128 + signal, text: String(decoding: bytes, as: UTF8.self))
+    }
+
+    /// Waits for the process to end. At the deadline, kills it and returns nil.
+    private static func waitStatus(of pid: pid_t, until deadline: UInt64) -> Int32? {
+        var status: Int32 = 0
+        repeat {
+            let ended = waitpid(pid, &status, WNOHANG)
+            if ended != 0 { return ended == pid ? status : nil }
+            MonotonicClock.sleep(seconds: 0.001)
+        } while MonotonicClock.now() < deadline
+        killAndReap(pid)
+        return nil
+    }
+
+    private static func killAndReap(_ pid: pid_t) {
+        guard kill(pid, SIGKILL) == 0 else { return }
+        while waitpid(pid, nil, 0) < 0, errno == EINTR {}
     }
 
     private static func spawn(_ arguments: [String]) -> (pid: pid_t, output: Int32)? {
