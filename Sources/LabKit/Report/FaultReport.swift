@@ -1,4 +1,4 @@
-// What the faults did, and whether everything that was acknowledged is still there.
+// What the faults did, and whether the acknowledged writes that the run tracked are still there.
 
 /// Trials of one kind of fault under load.
 public struct FailoverResult: Codable, Hashable, Sendable {

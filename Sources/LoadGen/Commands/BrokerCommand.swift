@@ -4,7 +4,7 @@ import ArgumentParser
 struct BrokerCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "broker",
-        abstract: "Writes and reads topics: batches, single records, delivery times; then verifies.")
+        abstract: "Writes and reads topics: batches, single records, delivery times; verifies the ingest topic.")
 
     @OptionGroup var options: LabOptions
 

@@ -5,10 +5,10 @@ import LabKit
 struct LoadGenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "LoadGen",
-        abstract: "Measures Strata, breaks it, and checks that nothing acknowledged is lost.",
+        abstract: "Measures Strata, breaks it, and looks for lost writes.",
         discussion: """
             Without arguments: three server processes on this machine, about a minute of load, three killed leaders, \
-            and everything that was acknowledged read back after a restart.
+            and the acknowledged keys and the ingest row's topic read back after a restart.
 
             Exit codes: 0 done · 1 failed · 2 wrong usage · 3 acknowledged data lost or wrong · 4 not valid (--strict) \
             · 99 a --threshold missed · 130 interrupted.

@@ -24,6 +24,14 @@ extension Suite {
         try ingestUnreplicated()
     }
 
+    /// Names the rows of ``measureBroker()`` whose topics the verification does not read; nil if none ran.
+    var unverifiedRowsNote: String? {
+        guard plan.runsScenarios || plan.kind == .broker else { return nil }
+        let prefixes = ["delivery", "produce_record_", "produce_request_", "ingest_unreplicated"]
+        let rows = report.scenarios.map(\.scenario).filter { row in prefixes.contains { row.hasPrefix($0) } }
+        return rows.isEmpty ? nil : "not read back: the topics of \(rows.joined(separator: ", "))"
+    }
+
     /// Adds a finished row with its cost, and checks whether its outcomes allow a valid run.
     func add(_ result: ScenarioResult, _ firstError: String?) {
         var result = result

@@ -329,10 +329,11 @@ final class Suite {
 
     private func verify() throws(LoadGenError) {
         let live = LiveCounters()
-        progress.begin("verify", "reading back every acknowledged write", seconds: 5, live: live)
+        progress.begin("verify", "reading back the tracked writes", seconds: 5, live: live)
+        if let unverifiedRowsNote { progress.say("verify: \(unverifiedRowsNote)") }
         var result = VerificationResult(afterRestart: target.cluster != nil)
         if let cluster = target.cluster {
-            progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading everything back")
+            progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
             for index in cluster.nodes.indices { _ = cluster.kill(index) }
             try cluster.startAll()
             _ = try cluster.waitForLeader()
@@ -379,7 +380,8 @@ final class Suite {
             Check(
                 "acknowledged_writes_present", passed: result.lost == 0 && result.corrupt == 0,
                 detail: "\(result.lost) lost, \(result.corrupt) corrupt of "
-                    + "\(result.keysChecked) keys and \(result.recordsChecked) records", isAboutData: true))
+                    + "\(result.keysChecked) keys and \(result.recordsChecked) records"
+                    + (unverifiedRowsNote.map { "; \($0)" } ?? ""), isAboutData: true))
         report.checks.append(
             Check(
                 "no_duplicate_records", passed: result.recordsDuplicated == 0,
