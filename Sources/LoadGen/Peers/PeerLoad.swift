@@ -27,6 +27,9 @@ struct PeerLoad: Sendable {
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: seed)
         }
         let written = try run(plan, writers, by: driver)
+        guard written.workloads.allSatisfy({ !$0.ledger.written.isEmpty }) else {
+            throw .failed("too few writes were acknowledged to measure reads")
+        }
         let readers = zip(shares, written.workloads).map { clients, writer in
             KeyValueReader(codec: codec, ledger: writer.ledger, clients: clients, seed: seed)
         }
