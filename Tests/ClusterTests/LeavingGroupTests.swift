@@ -32,6 +32,7 @@ private final class CoveringStore: SnapshotStore {
         machine.snapshotStore = CoveringStore(fileSystem: node.fileSystem)
         var options = SegmentedLog.Options()
         options.segmentBytes = 16 * 1024
+        options.naming = .index
         try node.add(id, machine, options: options)
         for _ in 0..<5 {
             node.run(turns: 100)
