@@ -1,7 +1,7 @@
 // Proposes offset commits. A request's commits for one group are posted together, so they can share one thread wake-up
 // and one log entry. Each commit succeeds or fails on its own.
 public import Cluster
-public import ConsumerGroups
+import ConsumerGroups
 import Synchronization
 
 extension ReplicatedGroups {

@@ -2,7 +2,7 @@
 // §6.3). Sessions are replicated state: they are kept in the store beside the users' keys, under keys that no user can
 // name, and change in the same batch as the write that they guard.
 import Base
-public import Cluster
+import Cluster
 
 /// Identifies one write of one client session.
 public struct WriteSequence: Hashable, Sendable {

@@ -5,7 +5,7 @@
 public import Cluster
 import Raft
 import Records
-public import SegmentedLog
+import SegmentedLog
 import Synchronization
 
 /// Keeps the partitions of a node within their topics' bounds.
