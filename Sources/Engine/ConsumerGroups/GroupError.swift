@@ -13,7 +13,8 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
     case illegalGeneration(group: String, generation: Int32, current: Int32)
     /// A classic group waits for its members to join again.
     case rebalanceInProgress(group: String)
-    /// The group has members of the other type, or no classic protocol that all members know.
+    /// The join names no protocol or protocol type, differs from the members in group type or protocol type, or offers
+    /// no protocol that they all know.
     case inconsistentProtocol(group: String, reason: String)
     /// The member is in the group under another instance id.
     case unreleasedInstanceID(member: String, instance: String)

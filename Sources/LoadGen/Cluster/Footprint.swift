@@ -10,7 +10,7 @@ import Synchronization
 final class Footprint: Sendable {
     /// The two ranges of key numbers that a run may have written; both may be empty.
     struct Keys: Hashable, Sendable {
-        /// The number of kv_write keys, which start at 0.
+        /// The number of keys, from 0, that kv_write or a `kv-*` workload may have written.
         var written: UInt32 = 0
         /// One past the last key of `search`, `sweep` or `failover`.
         var offeredEnd = KeyValueRateLoad.firstKey

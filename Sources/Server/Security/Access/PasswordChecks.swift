@@ -87,7 +87,7 @@ final class PasswordChecks: Sendable {
         }
     }
 
-    /// How long the answer to a failed attempt is delayed: 50 ms, and up to a second more as failures add up.
+    /// The delay of the answer to a failed attempt: 50 ms, and up to about a second more as failures add up.
     func delay(for name: String?, from host: String) -> Duration {
         let now = now()
         let level = state.withLock { max($0.hosts.level(of: host, now: now), $0.names.level(of: name ?? "", now: now)) }
