@@ -71,7 +71,7 @@ extension ProcessTests {
                     + "Server produce --topic t --partitioner round-robin --quiet --endpoint \(endpoints)",
                 folder: folder, name: "ingest")
             let writer = NumberedWriter(nodes)
-            try eventually("keys are written", seconds: 60) { writer.acknowledged.count > 20 }
+            try eventually("keys are written") { writer.acknowledged.count > 20 }
             let before = writer.acknowledged
             try run("Server backup busy --endpoint :\(nodes[1].grpc)", in: folder)
             let partitions = try Manifest(of: "\(folder)/busy").groups.filter { $0.format == "partition" }
@@ -126,7 +126,7 @@ extension ProcessTests {
                 }
             }
             for node in others { try eventually("\(node.name) has all keys") { try hash("kv", node) == keys } }
-            try eventually("each partition has two replicas again", seconds: 60) {
+            try eventually("each partition has two replicas again") {
                 let lines = try Program.shell("Server topics describe t --endpoint :\(first.grpc)", folder: folder)
                     .output
                     .split(separator: "\n").filter { $0.hasPrefix("t-") }

@@ -68,7 +68,7 @@ extension ProcessTests {
 
             func expectMore() throws {
                 let before = acknowledged.count
-                try eventually("records are acknowledged: \(producer.errors)", seconds: 30) {
+                try eventually("records are acknowledged: \(producer.errors)", seconds: 10) {
                     acknowledged.count > before + 20
                 }
             }
@@ -102,7 +102,7 @@ extension ProcessTests {
         private func waitUntilEven(_ nodes: [TestNode], leaders: Bool, _ what: String) throws {
             var last: Spread?
             do {
-                try eventually(what, seconds: 120) {
+                try eventually(what, seconds: 40) {
                     let spread = try Spread(nodes, replicas: 3)
                     last = spread
                     return spread.isSettled && Spread.isEven(spread.held, total: 36)
