@@ -1,5 +1,6 @@
 // A client that writes numbered keys through the nodes' HTTP listeners while a test does something to the cluster.
 import Foundation
+import TestSupport
 import Synchronization
 
 /// Writes `w1`, `w2`, … one after the other until it is told to stop.

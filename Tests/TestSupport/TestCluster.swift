@@ -1,24 +1,23 @@
 // A cluster of real Server processes on loopback, as a user would start it.
 import Foundation
-import TestSupport
 
 /// One node's command line and, while it runs, its process.
-final class TestNode {
-    let name: String
+package final class TestNode {
+    package let name: String
     /// The gRPC port. Changing it moves the node at its next start.
-    var grpc: Int
-    let http: Int
-    let resp: Int
-    let folder: String
-    var peers: [Int] = []
-    var extraArguments: [String] = []
-    var environment: [String: String] = [:]
+    package var grpc: Int
+    package let http: Int
+    package let resp: Int
+    package let folder: String
+    package var peers: [Int] = []
+    package var extraArguments: [String] = []
+    package var environment: [String: String] = [:]
     /// A prefix for the command line, such as `prlimit` with its options.
-    var entry: [String] = []
-    private(set) var program: Program?
+    package var entry: [String] = []
+    package private(set) var program: Program?
     private var starts = 0
 
-    init(name: String, folder: String) throws {
+    package init(name: String, folder: String) throws {
         self.name = name
         self.folder = folder
         grpc = try freePort()
@@ -26,7 +25,7 @@ final class TestNode {
         resp = try freePort()
     }
 
-    var arguments: [String] {
+    package var arguments: [String] {
         var arguments = [
             "--id", name, "--address", ":\(grpc)", "--http", ":\(http)", "--resp", ":\(resp)", "--data",
             "\(folder)/\(name)",
@@ -35,37 +34,37 @@ final class TestNode {
         return arguments + extraArguments
     }
 
-    func start() throws {
+    package func start() throws {
         starts += 1
         let line = entry + [Program.server] + arguments
         program = try Program(
             line[0], Array(line.dropFirst()), folder: folder, name: "\(name)-\(starts)", environment: environment)
     }
 
-    func kill() throws {
+    package func kill() throws {
         program?.signal(SIGKILL)
         _ = try program?.wait(seconds: 5)
         program = nil
     }
 
     /// Sends SIGTERM and waits for the process to exit.
-    func stop() throws -> ProgramResult? {
+    package func stop() throws -> ProgramResult? {
         program?.signal(SIGTERM)
         defer { program = nil }
         return try program?.wait(seconds: 10)
     }
 
     /// Like ``stop()``, but throws with the node's log if the exit status is not 0.
-    func stopWell() throws {
+    package func stopWell() throws {
         guard let end = try stop() else { throw TestFailure("\(name) does not run") }
         guard end.status == 0 else {
             throw TestFailure("\(name) ended with \(end.status): \(end.errors.suffix(3_000))")
         }
     }
 
-    var log: String { program?.errors ?? "" }
+    package var log: String { program?.errors ?? "" }
 
-    func status() throws -> [String: Any] {
+    package func status() throws -> [String: Any] {
         let answer = try Program.shell("curl -s -m 2 localhost:\(http)/status", folder: folder, seconds: 5)
         guard let object = try JSONSerialization.jsonObject(with: Data(answer.output.utf8)) as? [String: Any] else {
             throw TestFailure("\(name) gave no status")
@@ -73,7 +72,7 @@ final class TestNode {
         return object
     }
 
-    func curl(_ rest: String) throws -> (status: Int, body: String) {
+    package func curl(_ rest: String) throws -> (status: Int, body: String) {
         let answer = try Program.shell(
             "curl -s -m 10 -w '\\n%{http_code}' \(rest.replacingOccurrences(of: "HOST", with: "localhost:\(http)"))",
             folder: folder, seconds: 15)
@@ -82,7 +81,7 @@ final class TestNode {
         return (status, lines.joined(separator: "\n"))
     }
 
-    func set(_ key: String, _ value: String) throws -> Int {
+    package func set(_ key: String, _ value: String) throws -> Int {
         try curl(
             "-X POST HOST/set -H 'Content-Type: application/json' -d '{\"key\":\"\(key)\",\"value\":\"\(value)\"}'"
         ).status
@@ -90,12 +89,12 @@ final class TestNode {
 
     /// Like ``set(_:_:)``, but retries once after an unknown outcome (504), which the loss of a leader can cause. The
     /// retry is harmless if the first write was applied.
-    func setAgainIfUnknown(_ key: String, _ value: String) throws -> Int {
+    package func setAgainIfUnknown(_ key: String, _ value: String) throws -> Int {
         let status = try set(key, value)
         return status == 504 ? try set(key, value) : status
     }
 
-    func get(_ key: String) throws -> String? {
+    package func get(_ key: String) throws -> String? {
         let answer = try curl("'HOST/get?key=\(key)'")
         guard answer.status == 200 else { return nil }
         let object = try JSONSerialization.jsonObject(with: Data(answer.body.utf8)) as? [String: Any]
@@ -103,11 +102,11 @@ final class TestNode {
     }
 }
 
-final class TestCluster {
-    let folder: TemporaryFolder
-    let nodes: [TestNode]
+package final class TestCluster {
+    package let folder: TemporaryFolder
+    package let nodes: [TestNode]
 
-    init(size: Int = 3) throws {
+    package init(size: Int = 3) throws {
         folder = try TemporaryFolder()
         let path = folder.path
         nodes = try (1...size).map { try TestNode(name: "node\($0)", folder: path) }
@@ -118,13 +117,13 @@ final class TestCluster {
         for node in nodes { try? node.kill() }
     }
 
-    func start() throws {
+    package func start() throws {
         for node in nodes { try node.start() }
         try waitForLeader()
     }
 
     /// Starts another node, which knows the cluster and waits to be added.
-    func startNewcomer(_ name: String) throws -> TestNode {
+    package func startNewcomer(_ name: String) throws -> TestNode {
         let node = try TestNode(name: name, folder: folder.path)
         node.peers = nodes.map(\.grpc)
         node.extraArguments = ["--join"]
@@ -138,7 +137,7 @@ final class TestCluster {
 
     /// Kills a node, and waits until `witness` knows another leader of the controller. Until then, a change of members
     /// could be forwarded to the dead node and have an unknown outcome.
-    func kill(_ node: TestNode, noticedBy witness: TestNode) throws {
+    package func kill(_ node: TestNode, noticedBy witness: TestNode) throws {
         try node.kill()
         try eventually("the controller has a leader other than \(node.name)") {
             let body = try witness.curl("HOST/cluster").body
@@ -150,7 +149,7 @@ final class TestCluster {
     }
 
     @discardableResult
-    func waitForLeader() throws -> TestNode {
+    package func waitForLeader() throws -> TestNode {
         var leader: TestNode?
         try eventually("a leader that all running nodes agree on") {
             let running = nodes.filter { $0.program?.isRunning == true }
