@@ -2,7 +2,7 @@
 // Strata's package: one target per folder of Docs/Architecture.md, so that the compiler holds every module boundary.
 import PackageDescription
 
-let language: [SwiftSetting] = [
+let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
@@ -10,17 +10,14 @@ let language: [SwiftSetting] = [
     .enableExperimentalFeature("Lifetimes"),
 ]
 
-/// Scripts/test sets CHECKED_BUILD. Our own modules are then built for tests, with all assertions, in the release
-/// configuration too: tests and release programs share one build of the dependencies. Not always, because a package
-/// with unsafe flags can't be a dependency.
-func checked(optimization: String) -> [SwiftSetting] {
-    guard Context.environment["CHECKED_BUILD"] != nil else { return [] }
-    return [.define("DEBUG"), .unsafeFlags([optimization, "-assert-config", "Debug", "-enable-testing"])]
-}
-
-let settings = language + checked(optimization: "-Onone")
-/// With an optimised engine, simulations take a fraction of the time.
-let engineSettings = language + checked(optimization: "-O")
+/// The engine is optimised in debug builds too, with its assertions on: simulations then take a fraction of the time.
+/// UNOPTIMIZED=1 turns that off, for a debugger. The last line keeps a whole-module build within SwiftPM's debug plan.
+let optimized = [
+    "-O", "-assert-config", "Debug",
+    "-whole-module-optimization", "-num-threads", "2", "-disable-batch-mode", "-suppress-remarks",
+]
+let engineSettings =
+    settings + (Context.environment["UNOPTIMIZED"] == nil ? [.unsafeFlags(optimized, .when(configuration: .debug))] : [])
 
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: dependencies, path: "Sources/\(folder)\(name)", swiftSettings: engineSettings)
@@ -98,26 +95,26 @@ let package = Package(
             targets: ["FileIO", "PosixIO", "SimulatedIO", "SegmentedLog", "Storage", "Raft", "Cluster", "StrataNode"]),
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-certificates", exact: "1.21.1"),
-        .package(url: "https://github.com/apple/swift-crypto", exact: "4.5.2"),
-        .package(url: "https://github.com/apple/swift-distributed-tracing", exact: "1.7.3"),
-        .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-metrics", exact: "2.13.0"),
-        .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-http2", exact: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", exact: "2.37.6"),
-        .package(url: "https://github.com/apple/swift-protobuf", exact: "1.39.0"),
-        .package(url: "https://github.com/apple/swift-system", exact: "1.8.1"),
-        .package(url: "https://github.com/apple/swift-configuration", exact: "1.4.0"),
-        .package(url: "https://github.com/grpc/grpc-swift-2", exact: "2.4.3"),
-        .package(url: "https://github.com/grpc/grpc-swift-nio-transport", exact: "2.9.2"),
-        .package(url: "https://github.com/grpc/grpc-swift-protobuf", exact: "2.4.1"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", exact: "0.2.0"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", exact: "2.28.1"),
-        .package(url: "https://github.com/jpsim/Yams", exact: "6.2.2"),
-        .package(url: "https://github.com/swift-server/async-http-client", exact: "1.37.0"),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", exact: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
+        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.1"),
+        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
+        .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.3"),
+        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
+        .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
+        .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
+        .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
+        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0"),
+        .package(url: "https://github.com/grpc/grpc-swift-2", from: "2.4.3"),
+        .package(url: "https://github.com/grpc/grpc-swift-nio-transport", from: "2.9.2"),
+        .package(url: "https://github.com/grpc/grpc-swift-protobuf", from: "2.4.1"),
+        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
+        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
+        .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
         .systemLibrary(
@@ -300,7 +297,7 @@ let package = Package(
 // The micro suites and their library are built only when they are asked for: STRATA_BENCHMARKS=1 swift package
 // benchmark.
 if Context.environment["STRATA_BENCHMARKS"] != nil {
-    package.dependencies.append(.package(url: "https://github.com/ordo-one/benchmark", exact: "1.38.1", traits: []))
+    package.dependencies.append(.package(url: "https://github.com/ordo-one/benchmark", from: "1.38.1", traits: []))
     package.targets += [
         benchmarks("MemoryBenchmarks", ["Memory", "CEngine"]),
         benchmarks("StorageBenchmarks", ["Base", "Storage", "Memory", "PosixIO", "FileIO"]),
@@ -311,7 +308,7 @@ if Context.environment["STRATA_BENCHMARKS"] != nil {
 
 // The DocC plugin is fetched only when it is asked for: STRATA_DOCS=1 swift package generate-documentation.
 if Context.environment["STRATA_DOCS"] != nil {
-    package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", exact: "1.5.0"))
+    package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.5.0"))
 }
 
 // The parsers' fuzzer looks inside modules, which release builds only allow when they are asked to: STRATA_FUZZ=1, and
@@ -333,4 +330,9 @@ if Context.environment["STRATA_FUZZ"] != nil, let place = package.targets.firstI
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ] + nio + grpc,
             path: "Tests/Fuzz", swiftSettings: settings))
+}
+
+// SwiftPM links all tests into one program. TEST_TARGETS, a list with commas, leaves out the others.
+if let chosen = Context.environment["TEST_TARGETS"]?.split(separator: ",").map(String.init) {
+    package.targets.removeAll { $0.isTest && !chosen.contains($0.name) }
 }
