@@ -92,7 +92,11 @@ let package = Package(
         .library(name: "StrataClient", targets: ["StrataClient"]),
         .library(
             name: "StrataEngine",
-            targets: ["FileIO", "PosixIO", "SimulatedIO", "SegmentedLog", "Storage", "Raft", "Cluster", "StrataNode"]),
+            targets: [
+                "FileIO", "PosixIO", "UringIO", "IOBackend", "SimulatedIO", "FaultyIO", "Memory", "Records",
+                "SegmentedLog", "Storage", "Raft", "Cluster", "ReplicatedStore", "KeyValue", "AccessControl", "Broker",
+                "ConsumerGroups", "GroupService", "StrataNode",
+            ]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
