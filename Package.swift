@@ -17,7 +17,8 @@ let optimized = [
     "-whole-module-optimization", "-num-threads", "2", "-disable-batch-mode", "-suppress-remarks",
 ]
 let engineSettings =
-    settings + (Context.environment["UNOPTIMIZED"] == nil ? [.unsafeFlags(optimized, .when(configuration: .debug))] : [])
+    settings
+    + (Context.environment["UNOPTIMIZED"] == nil ? [.unsafeFlags(optimized, .when(configuration: .debug))] : [])
 
 func module(_ name: String, in folder: String, _ dependencies: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: dependencies, path: "Sources/\(folder)\(name)", swiftSettings: engineSettings)
@@ -179,9 +180,11 @@ let package = Package(
         .target(
             name: "LabKit", dependencies: ["Base", "Telemetry", histogram], path: "Sources/LabKit",
             swiftSettings: settings),
+        .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
         .executableTarget(
             name: "Server",
             dependencies: [
+                "CommandOptions",
                 "Base", "FileIO", "PosixIO", "IOBackend", "FaultyIO", "Memory", "Storage", "SegmentedLog", "Raft",
                 "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "ReplicatedStore", "StrataNode",
                 "Records", "Telemetry", "StrataProtocol", "StrataClient", "BuildInfo", "AccessControl", logging,
@@ -199,7 +202,8 @@ let package = Package(
         .executableTarget(
             name: "LoadGen",
             dependencies: [
-                "Base", "LabKit", "StrataClient", "StrataProtocol", "Storage", "Memory", "Records", "Telemetry",
+                "CommandOptions", "Base", "LabKit", "StrataClient", "StrataProtocol", "Storage", "Memory", "Records",
+                "Telemetry",
                 "FileIO", "PosixIO", "UringIO", "IOBackend", logging, arguments, histogram,
             ] + grpc + nio + httpClient + tls + cryptography,
             path: "Sources/LoadGen", resources: [.embedInCode("Faults/ClockShift/clock-shift.c")],
@@ -218,6 +222,7 @@ let package = Package(
             name: "TestSupport", dependencies: ["FileIO", "PosixIO", "UringIO", "IOBackend"], path: "Tests/TestSupport",
             swiftSettings: settings),
         tests("BaseTests", ["Base"]),
+        tests("CommandOptionsTests", ["CommandOptions", arguments]),
         tests("PosixIOTests", ["PosixIO", "FileIO", "TestSupport"]),
         tests("SimulatedIOTests", ["Base", "FaultyIO", "SimulatedIO", "PosixIO", "UringIO", "FileIO", "TestSupport"]),
         tests("UringIOTests", ["UringIO"]),
@@ -277,7 +282,8 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "Base", "Server", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "Records",
+                "CommandOptions", "Base", "Server", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService",
+                "Records",
                 "StrataProtocol", "StrataClient", "Raft", "FileIO", "FaultyIO", "PosixIO", "SimulatedIO",
                 "SegmentedLog", "Storage", "StrataNode", "Telemetry", "TestSupport", "AccessControl", logging,
                 arguments,
@@ -292,7 +298,10 @@ let package = Package(
             exclude: ["Fixtures"], swiftSettings: settings),
         tests(
             "LoadGenTests",
-            ["Base", "LoadGen", "LabKit", "Records", "StrataClient", "Storage", "Memory", "IOBackend", arguments]
+            [
+                "CommandOptions", "Base", "LoadGen", "LabKit", "Records", "StrataClient", "Storage", "Memory",
+                "IOBackend", arguments,
+            ]
                 + grpc + nio),
         tests("ClusterProcessTests", ["Base", "Server", "LoadGen", "LabKit", "StrataClient", "TestSupport"]),
     ]

@@ -1,15 +1,14 @@
 // Where LoadGen begins: reads the command line, runs the command on the main thread, and turns what happened into an
 // exit status.
 import ArgumentParser
-import Base
+import CommandOptions
 import Glibc
 import LabKit
 
 @main
 enum Main {
     static func main() {
-        let arguments = SingleDash.normalise(
-            Array(CommandLine.arguments.dropFirst()), options: LabOptions.valueNames, flags: LabOptions.flagNames)
+        let arguments = SingleDash.normalise(Array(CommandLine.arguments.dropFirst()), for: LoadGenCommand.self)
         exit(run(arguments).rawValue)
     }
 

@@ -1,7 +1,7 @@
 // The entry point of `Server`: runs a node when no subcommand is named, and is the broker's command line otherwise.
 // Failures go to standard error. The exit status is 64 for usage errors, 3 for a torn log, and otherwise 1.
 import ArgumentParser
-import Base
+import CommandOptions
 import Foundation
 
 @main
@@ -35,8 +35,7 @@ struct Server: AsyncParsableCommand {
     }
 
     private static func run(_ typed: ArraySlice<String>) async throws {
-        let arguments = SingleDash.normalise(
-            Array(typed), options: longNames.subtracting(flagNames), flags: flagNames)
+        let arguments = SingleDash.normalise(Array(typed), for: Self.self)
         if ["--help", "-h", "help"].contains(where: { [$0] == arguments }) {
             StandardOutput.write(help)
             return
@@ -59,25 +58,4 @@ struct Server: AsyncParsableCommand {
         let options = helpMessage(for: ServeCommand.self).split(separator: "\n\n").dropFirst(2)
         return ([helpMessage()] + options.map(String.init)).joined(separator: "\n\n")
     }
-
-    /// Every long option of every subcommand, for ``SingleDash``.
-    static let longNames: Set<String> = Set(Setting.all.map { String($0.flag.dropFirst(2)) }).union([
-        "config", "help", "version",
-        "tls", "ca-file", "cert-file", "key-file", "user", "password-file", "token-file",
-        "topic", "partition", "message", "count", "acks", "endpoint", "broker", "from-beginning", "offset",
-        "max-messages", "file", "key", "key-separator", "header", "partitioner", "compression", "quiet", "timestamp",
-        "follow",
-        "exit-at-end", "format",
-        "role", "group", "list", "create", "partitions", "describe", "salvage", "to", "limit", "accept-loss",
-        "registry", "replication-factor", "set", "dry-run", "before", "accept-data-loss",
-        "bootstrap-file", "new-password-file", "no-roles", "seconds",
-    ])
-
-    /// The long options that take no value. A test compares this set with the commands' declarations.
-    static let flagNames: Set<String> = [
-        "tls",
-        "insecure-listen",
-        "help", "version", "from-beginning", "list", "describe", "join", "registry", "dry-run", "quiet", "follow",
-        "exit-at-end", "accept-data-loss", "no-roles",
-    ]
 }

@@ -1,6 +1,7 @@
-// The small decisions: debug or release, options, HTTP answers, /proc, and what servers say of themselves.
 import ArgumentParser
 import Base
+// The small decisions: debug or release, options, HTTP answers, /proc, and what servers say of themselves.
+import CommandOptions
 import Glibc
 import LabKit
 import Testing
@@ -74,15 +75,16 @@ import Testing
     }
 
     @Test func everyOptionTakesOneDash() throws {
-        let known = LabOptions.valueNames.union(LabOptions.flagNames)
         let help = LoadGenCommand.helpMessage(for: SuiteCommand.self)
-        let words = help.split { " \n,<>[]()".contains($0) }.filter { $0.hasPrefix("--") }
+        let words = help.split { " \n,<>[]()".contains($0) }.filter { $0.hasPrefix("--") }.map(String.init)
+        #expect(words.contains("--security"))
         for word in words {
-            #expect(known.contains(String(word.dropFirst(2))), "\(word) is missing in LabOptions' names")
+            #expect(SingleDash.normalise([String(word.dropFirst())], for: LoadGenCommand.self) == [word])
         }
-        let arguments = SingleDash.normalise(
-            ["-quick", "-seed=3", "-name", "-x"], options: LabOptions.valueNames, flags: LabOptions.flagNames)
+        let arguments = SingleDash.normalise(["-quick", "-seed=3", "-name", "-x"], for: LoadGenCommand.self)
         #expect(arguments == ["--quick", "--seed=3", "--name", "-x"])
+        let compare = SingleDash.normalise(["compare", "backends", "-blocks", "6"], for: LoadGenCommand.self)
+        #expect(compare == ["compare", "backends", "--blocks", "6"])
     }
 
     @Test(arguments: ["", "x", "1.2.3.4", "host:", "host:0", "host:70000", "a:b:c", "no.such.host.invalid:80"])

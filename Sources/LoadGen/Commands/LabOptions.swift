@@ -101,18 +101,6 @@ struct LabOptions: ParsableArguments {
     @Flag(help: "Run a debug build as it is; the run is marked invalid.")
     var debugOk = false
 
-    /// Long names that take a value, for SingleDash.
-    static let valueNames = LiveOptions.valueNames.union(WorkloadOptions.valueNames).union(AccessOptions.valueNames)
-        .union([
-            "endpoints", "nodes", "duration", "clients", "value-size", "trials", "seed", "results",
-            "name", "minutes", "network", "io", "allocator", "engine", "transport", "partitions", "fault",
-            "faults", "slo", "threshold", "from", "rates", "batch", "progress", "security",
-        ])
-    static let flagNames: Set<String> = [
-        "no-write", "allow-faults", "json", "quick", "no-failover", "keep-data", "strict", "debug-ok", "help",
-        "version", "tls",
-    ]
-
     /// Returns the options to pass to the servers, which validate the values.
     /// - Parameter diskFaults: for the servers' --fault.
     private func serverArguments(diskFaults: [String]) -> [String] {

@@ -1,6 +1,7 @@
+import ArgumentParser
 // `LoadGen suite`: main and quick are one run. The others are several command lines of LoadGen, so each part can be
 // repeated by itself; each has a run and a report of its own.
-import ArgumentParser
+import CommandOptions
 import LabKit
 
 struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
@@ -106,9 +107,10 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
 
     /// Returns the arguments without the names of the command and the suite.
     static func shared(_ arguments: [String]) -> [String] {
+        let names: Set<String> = DeclaredCommand(SuiteCommand.self).optionNames
         var words: [String] = []
         for word in arguments.dropFirst() {
-            let isValue = words.last.map { LabOptions.valueNames.contains(String($0.drop { $0 == "-" })) } ?? false
+            let isValue = words.last.map { names.contains(String($0.drop { $0 == "-" })) } ?? false
             if word.hasPrefix("-") || isValue { words.append(word) }
         }
         return words

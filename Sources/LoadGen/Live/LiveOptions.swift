@@ -12,8 +12,6 @@ struct LiveOptions: ParsableArguments {
     @Option(help: "Send them, and the results at the end, to the Pushgateway at this URL.")
     var pushGateway: String?
 
-    static let valueNames: Set<String> = ["metrics-listen", "remote-write", "push-gateway"]
-
     /// Nil when none was given.
     func address() throws(LoadGenError) -> SocketAddress? {
         guard let metricsListen else { return nil }

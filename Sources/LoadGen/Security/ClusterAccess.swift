@@ -7,9 +7,6 @@ import Synchronization
 
 /// The flags for a secured cluster, as Server's commands have them.
 struct AccessOptions: ParsableArguments, SecurityFlags {
-    /// Long names that take a value, for SingleDash.
-    static let valueNames = ["ca-file", "cert-file", "key-file", "user", "password-file", "token-file"]
-
     @Flag(help: "Connect with TLS, and trust the system's authorities.")
     var tls = false
     @Option(help: "Connect with TLS, and trust the authorities in this PEM file.")
@@ -27,7 +24,10 @@ struct AccessOptions: ParsableArguments, SecurityFlags {
 
     /// The flags that were given.
     var arguments: [String] {
-        let values = zip(Self.valueNames, [caFile, certFile, keyFile, user, passwordFile, tokenFile])
+        let values: KeyValuePairs<String, String?> = [
+            "ca-file": caFile, "cert-file": certFile, "key-file": keyFile, "user": user, "password-file": passwordFile,
+            "token-file": tokenFile,
+        ]
         return (tls ? ["--tls"] : []) + values.compactMap { name, value in value.map { "--\(name)=\($0)" } }
     }
 }

@@ -1,6 +1,7 @@
+import ArgumentParser
 // The command line of `LoadGen storage`: db_bench's option names, with dashes or underscores, flags also as
 // `--sync=true`. Everything is checked here, before a file is touched.
-import ArgumentParser
+import CommandOptions
 import Foundation
 import IOBackend
 import LabKit
@@ -111,15 +112,12 @@ struct StorageCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Run a debug build as it is; the run is marked invalid.")
     var debugOk = false
 
-    private static let flagNames: Set<String> = [
-        "use-existing-db", "sync", "disable-wal", "memtable-hash-index", "histogram", "no-write", "debug-ok",
-    ]
-
     /// Translates db_bench's spellings: underscores become dashes, `--compression_type` becomes `--compression`, and a
     /// flag may carry `=true`, `=1`, `=false` or `=0`. Other arguments stay as they are.
     /// - Parameter arguments: the command line without the program's name, beginning with `storage`.
     static func normalise(_ arguments: [String]) -> [String] {
         guard arguments.first == configuration.commandName else { return arguments }
+        let flagNames: Set<String> = DeclaredCommand(Self.self).flagNames
         return arguments.compactMap { argument in
             guard argument.hasPrefix("-"), argument.count > 2 else { return argument }
             let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)

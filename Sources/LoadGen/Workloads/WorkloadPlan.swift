@@ -140,8 +140,6 @@ struct WorkloadOptions: ParsableArguments {
             """)
     var meet: String?
 
-    /// Long names that take a value, for SingleDash.
-    static let valueNames = sharedNames.union(["rate", "workers", "meet"])
     /// Options that are passed unchanged to each generator.
     private static let sharedNames: Set<String> = [
         "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers",

@@ -1,6 +1,7 @@
-// Tests seeded fault schedules, bit flips and their reversal, and the parsing of Raft terms.
 import ArgumentParser
 import Base
+// Tests seeded fault schedules, bit flips and their reversal, and the parsing of Raft terms.
+import CommandOptions
 import Foundation
 import LabKit
 import Testing
@@ -45,8 +46,8 @@ import Testing
 
     @Test func faultsAreChosenByName() throws {
         func plan(_ words: [String]) throws -> SuitePlan {
-            let line = SingleDash.normalise(words, options: LabOptions.valueNames, flags: LabOptions.flagNames)
-            let command = try #require(try LoadGenCommand.parseAsRoot(["chaos"] + line) as? ChaosCommand)
+            let line = SingleDash.normalise(["chaos"] + words, for: LoadGenCommand.self)
+            let command = try #require(try LoadGenCommand.parseAsRoot(line) as? ChaosCommand)
             var plan = try command.options.plan(.chaos, command: [])
             try command.adjust(&plan)
             return plan

@@ -1,42 +1,26 @@
-// The commands' options: the names accepted with one dash match the declared ones, and contradictions are refused.
 import ArgumentParser
+// The commands' options: the names accepted with one dash match the declared ones, and contradictions are refused.
+import CommandOptions
 import Foundation
 import Testing
 
 @testable import Server
 
 @Suite struct CommandOptionsTests {
-    /// The fields of ArgumentParser's help dump that these tests need.
-    private struct Tool: Decodable {
-        struct Command: Decodable {
-            struct Argument: Decodable {
-                struct Name: Decodable {
-                    var kind: String
-                    var name: String
-                }
-
-                var kind: String
-                var names: [Name]?
+    @Test func everyOptionTakesOneDash() throws {
+        func check(_ command: any ParsableCommand.Type, path: [String]) -> Int {
+            let usage = Server.helpMessage(for: command, columns: 400)
+            let names = usage.split(separator: "\n").filter { $0.hasPrefix("  --") }.compactMap {
+                $0.split { " ,/".contains($0) }.first.map(String.init)
             }
-
-            var arguments: [Argument]?
-            var subcommands: [Command]?
-        }
-
-        var command: Command
-    }
-
-    @Test func theListOfFlagsIsWhatTheCommandsDeclare() throws {
-        func check(_ command: Tool.Command) {
-            for argument in command.arguments ?? [] {
-                for name in argument.names ?? [] where name.kind == "long" {
-                    #expect((argument.kind == "flag") == Server.flagNames.contains(name.name), "--\(name.name)")
-                    #expect(Server.longNames.contains(name.name), "-\(name.name)")
-                }
+            for name in names {
+                #expect(SingleDash.normalise(path + [String(name.dropFirst())], for: Server.self) == path + [name])
             }
-            for subcommand in command.subcommands ?? [] { check(subcommand) }
+            return command.configuration.subcommands.reduce(names.count) {
+                $0 + check($1, path: path + [$1._commandName])
+            }
         }
-        check(try JSONDecoder().decode(Tool.self, from: Data(Server._dumpHelp().utf8)).command)
+        #expect(check(Server.self, path: []) > Setting.all.count)
     }
 
     @Test func everySettingHasAFlag() throws {

@@ -1,6 +1,27 @@
 // An option name with one dash is rewritten to two dashes. Values are never rewritten.
-import Base
+import ArgumentParser
+import CommandOptions
 import Testing
+
+private struct Root: ParsableCommand {
+    struct Serve: ParsableCommand {
+        @Option var id: String?
+        @Option var topic: String?
+        @Option var message: String?
+        @Flag var fromBeginning = false
+        @Flag var list = false
+    }
+
+    struct Consume: ParsableCommand {
+        @Option var topic: String?
+        @Option(help: .hidden) var group: String?
+        @Option var list: String?
+        @Flag var id = false
+    }
+
+    static let configuration = CommandConfiguration(
+        subcommands: [Serve.self, Consume.self], defaultSubcommand: Serve.self)
+}
 
 @Suite struct SingleDashTests {
     @Test(arguments: [
@@ -18,6 +39,11 @@ import Testing
         (["-unknown", "-id", "a"], ["-unknown", "--id", "a"]),
         (["-v", "--id=a"], ["-v", "--id=a"]),
         (["-id"], ["--id"]),
+        (["-help"], ["--help"]),
+        (["consume", "-group", "g"], ["consume", "--group", "g"]),
+        (["consume", "-list", "-topic"], ["consume", "--list", "-topic"]),
+        (["consume", "-id", "-topic", "t"], ["consume", "--id", "--topic", "t"]),
+        (["-topic", "consume", "-group"], ["--topic", "consume", "-group"]),
         (["-h"], ["-h"]),
         (["-5"], ["-5"]),
         (["-"], ["-"]),
@@ -25,7 +51,6 @@ import Testing
         ([], []),
     ])
     func table(_ typed: [String], _ expected: [String]) {
-        let options: Set = ["id", "topic", "message", "peers"]
-        #expect(SingleDash.normalise(typed, options: options, flags: ["from-beginning", "list"]) == expected)
+        #expect(SingleDash.normalise(typed, for: Root.self) == expected)
     }
 }
