@@ -88,7 +88,7 @@ import Testing
     @Test func thereIsRoomForTheInsertsOfARate() throws {
         let plan = try #require(try plan(["kv-d", "--rate", "1m"]).workload)
         #expect(Suite.insertRoom(plan, seconds: 10, threads: 2) > 250_000)
-        #expect(Suite.insertRoom(plan, seconds: 1e6, threads: 2) <= (KeyValueRateLoad.firstKey - plan.keys) / 2)
+        #expect(Suite.insertRoom(plan, seconds: 1e6, threads: 2) <= (KeyValueCodec.firstOfferedKey - plan.keys) / 2)
     }
 
     /// The first generator that fails stops the others, and the error includes its output.

@@ -13,11 +13,13 @@ final class Footprint: Sendable {
         /// The number of keys, from 0, that kv_write or a `kv-*` workload may have written.
         var written: UInt32 = 0
         /// One past the last key of `search`, `sweep` or `failover`.
-        var offeredEnd = KeyValueRateLoad.firstKey
+        var offeredEnd = KeyValueCodec.firstOfferedKey
         /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
         var meeting: String?
 
-        var ranges: [Range<UInt32>] { [0..<written, KeyValueRateLoad.firstKey..<offeredEnd].filter { !$0.isEmpty } }
+        var ranges: [Range<UInt32>] {
+            [0..<written, KeyValueCodec.firstOfferedKey..<offeredEnd].filter { !$0.isEmpty }
+        }
 
         /// `<heartbeats> <written> <offeredEnd>[ <meeting>]`, as the run's key holds it.
         func text(heartbeats: UInt64) -> String {
@@ -30,7 +32,7 @@ final class Footprint: Sendable {
             let words = text.split(separator: " ", maxSplits: 3)
             let numbers = words.prefix(3).map { UInt32($0) }
             guard numbers.count == 3, let written = numbers[1], let end = numbers[2],
-                written <= KeyValueRateLoad.firstKey, end >= KeyValueRateLoad.firstKey
+                written <= KeyValueCodec.firstOfferedKey, end >= KeyValueCodec.firstOfferedKey
             else { return nil }
             self.written = written
             offeredEnd = end

@@ -1,4 +1,4 @@
-// `LoadGen broker`: the suite's rows about topics alone, for comparing two builds.
+// `LoadGen broker` and `LoadGen groups`: the rows about topics and consumer groups alone, for comparing two builds.
 import ArgumentParser
 
 struct BrokerCommand: ParsableCommand, LabCommand {
@@ -13,4 +13,17 @@ struct BrokerCommand: ParsableCommand, LabCommand {
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         if options.quick, options.duration == nil { plan.shorten() }
     }
+}
+
+/// `LoadGen groups`.
+struct GroupsCommand: ParsableCommand, LabCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "groups",
+        abstract: "A hundred members of a consumer group divide a topic on a fresh cluster, then commit all the time.")
+
+    @OptionGroup var options: LabOptions
+
+    var kind: SuitePlan.Kind { .groups }
+
+    func adjust(_ plan: inout SuitePlan) throws(LoadGenError) { plan.injectsFaults = false }
 }

@@ -24,13 +24,6 @@ struct LoadGenCommand: ParsableCommand {
         defaultSubcommand: SuiteCommand.self)
 }
 
-/// A command that does all of its work itself.
-protocol DirectCommand {
-    /// Called on the main thread, before any other thread is started.
-    /// - Parameter arguments: the command line, for a debug build that starts the release build in its place.
-    func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus
-}
-
 /// A command that runs the lab.
 protocol LabCommand {
     var options: LabOptions { get }

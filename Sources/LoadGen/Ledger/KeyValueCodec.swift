@@ -9,6 +9,8 @@ struct KeyValueCodec: Sendable {
     static let keyBytes = 16
     /// A value begins with the key's number and its version, 4 bytes each; below that a value can't be told apart.
     static let valueBytesMin = 8
+    /// The first key that is written at an offered rate. Lower key numbers belong to kv_write.
+    static let firstOfferedKey: UInt32 = 1 << 24
 
     let seed: UInt64
     let valueBytes: Int

@@ -186,19 +186,6 @@ extension GroupPlan {
     }
 }
 
-/// `LoadGen groups`.
-struct GroupsCommand: ParsableCommand, LabCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "groups",
-        abstract: "A hundred members of a consumer group divide a topic on a fresh cluster, then commit all the time.")
-
-    @OptionGroup var options: LabOptions
-
-    var kind: SuitePlan.Kind { .groups }
-
-    func adjust(_ plan: inout SuitePlan) throws(LoadGenError) { plan.injectsFaults = false }
-}
-
 extension Suite {
     /// Both rows of consumer groups.
     func consumerGroups() throws(LoadGenError) {

@@ -12,11 +12,9 @@ struct KeyValueRateLoad {
     /// One ledger per trial.
     private(set) var ledgers: [KeyValueLedger] = []
     private(set) var firstError: String?
-    private var nextKey = Self.firstKey
+    private var nextKey = KeyValueCodec.firstOfferedKey
 
     static let connections = 128
-    /// Lower key numbers belong to kv_write.
-    static let firstKey: UInt32 = 1 << 24
     /// Bounds the ledger of a trial that asks for more than any machine can do.
     private static let keysMax = 16_000_000.0
     private static let spareKeys = 1000.0

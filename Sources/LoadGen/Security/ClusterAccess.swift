@@ -95,3 +95,8 @@ struct ClusterAccess: Sendable {
         return Array(("*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()).utf8)
     }
 }
+
+/// The values of `--security`.
+enum SecurityLevel: String, CaseIterable, ExpressibleByArgument, Sendable {
+    case off, tls, full
+}

@@ -6,11 +6,6 @@ import Foundation
 import LabKit
 import StrataClient
 
-/// The values of `--security`.
-enum SecurityLevel: String, CaseIterable, ExpressibleByArgument, Sendable {
-    case off, tls, full
-}
-
 struct EmbeddedSecurity {
     /// The name of the load's user, and of its role.
     static let user = "loadgen"

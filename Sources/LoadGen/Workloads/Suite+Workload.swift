@@ -154,7 +154,7 @@ extension Suite {
         guard workload.mix.insert > 0 else { return 0 }
         let perSecond = (workload.rate ?? operationsPerSecondMax) * Double(workload.mix.insert) / 100
         let due = perSecond * seconds / Double(threads)
-        let roomMax = Double(KeyValueRateLoad.firstKey - workload.keys) / Double(threads)
+        let roomMax = Double(KeyValueCodec.firstOfferedKey - workload.keys) / Double(threads)
         return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, roomMax))
     }
 

@@ -232,21 +232,3 @@ struct WorkloadOptions: ParsableArguments {
         }
     }
 }
-
-struct RunCommand: ParsableCommand, LabCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "run", abstract: "Measures one workload: as fast as it goes, or at a given rate.",
-        discussion: Workload.allCases.map { "\($0.rawValue): \($0.summary)" }.joined(separator: "\n"))
-
-    @OptionGroup var workload: WorkloadOptions
-    @OptionGroup var options: LabOptions
-
-    var kind: SuitePlan.Kind { .run }
-
-    func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
-        if options.quick { plan.shorten() }
-        if options.duration == nil { plan.writeSeconds = options.quick ? 1 : 5 }
-        plan.warmupSeconds = workload.warmup ?? plan.warmupSeconds
-        plan.workload = try workload.plan(options)
-    }
-}

@@ -31,3 +31,11 @@ struct RuntimeOptions: Sendable {
 enum LeaseMode: String, Sendable, CaseIterable {
     case off, on
 }
+
+/// How peers talk once they have shaken hands.
+enum PeerTransportKind: String, Sendable, CaseIterable {
+    /// Client-streaming gRPC calls.
+    case grpc
+    /// Length-prefixed frames over TCP connections.
+    case tcp
+}

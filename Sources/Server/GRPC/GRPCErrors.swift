@@ -97,3 +97,22 @@ extension Strata_V1_NodeEndpoint {
         address = member.address
     }
 }
+
+extension AccessRefusal: RPCErrorConvertible {
+    var rpcErrorCode: RPCError.Code {
+        switch reason {
+        case .unauthenticated: .unauthenticated
+        case .denied: .permissionDenied
+        case .limited: .resourceExhausted
+        case .unavailable: .unavailable
+        }
+    }
+
+    var rpcErrorMessage: String { sentence }
+
+    /// For a temporary refusal, a code that tells clients that nothing was stored and that they may try again.
+    var rpcErrorMetadata: Metadata {
+        guard reason == .limited || reason == .unavailable else { return [:] }
+        return [StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorNotEnoughReplicas.rawValue)"]
+    }
+}

@@ -15,9 +15,6 @@ final class MessageLimit: ChannelDuplexHandler {
     typealias OutboundIn = HTTP2Frame.FramePayload
     typealias OutboundOut = HTTP2Frame.FramePayload
 
-    /// The budget of unfinished bytes, and the connection that they count for.
-    typealias Account = (budget: SharedBudget, connection: AcceptedConnection)
-
     /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset
     /// without metadata for each of a cluster's 10,000 partitions, with the longest topic names.
     static let controlBytesMax = 4 * 1024 * 1024
@@ -33,7 +30,7 @@ final class MessageLimit: ChannelDuplexHandler {
     private static let senderPeriod = TimeAmount.seconds(15)
 
     private var bytesMax: Int
-    private let account: Account?
+    private let account: SharedBudget.Account?
     /// Bytes that this stream holds of the budget.
     private var heldBytes = 0
     /// The length of the current message.
@@ -51,7 +48,7 @@ final class MessageLimit: ChannelDuplexHandler {
     private var unfinished = UnfinishedRequest()
     private var senderCheck: Scheduled<Void>?
 
-    init(bytesMax: Int, account: Account? = nil) {
+    init(bytesMax: Int, account: SharedBudget.Account? = nil) {
         self.account = account
         self.bytesMax = bytesMax
     }

@@ -19,7 +19,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
 
     /// The size limit of the path with its query, and of each header field.
     static let headFieldBytesMax = 200 * 1024
-    static let headBytesMax = 256 * 1024
+    static let headBytesMax = ConnectionLimits.httpHeadBytesMax
     static let headFieldsMax = 200
     /// Unanswered requests of a connection that has not authenticated to a secured node.
     static let strangerRequestsMax = 8

@@ -77,3 +77,30 @@ extension Response {
         return Response(status: status, headers: headers, body: .init(byteBuffer: body))
     }
 }
+
+extension AccessRefusal: HTTPResponseError {
+    var status: HTTPResponse.Status {
+        switch reason {
+        case .unauthenticated: .unauthorized
+        case .denied: .forbidden
+        case .limited: .tooManyRequests
+        case .unavailable: .serviceUnavailable
+        }
+    }
+
+    func response(from request: Request, context: some RequestContext) -> Response {
+        let headers: HTTPFields =
+            switch reason {
+            // After a Basic challenge a browser would keep the password and send it along with any page's requests.
+            case .unauthenticated: [.wwwAuthenticate: "Bearer"]
+            case .denied: [:]
+            case .limited, .unavailable: [.retryAfter: "1"]
+            }
+        return HTTPProblem(status: status, sentence: sentence, headers: headers)
+            .response(from: request, context: context)
+    }
+}
+
+extension HTTPProblem: FrontEndError {
+    var isOutcomeUnknown: Bool { status == .gatewayTimeout }
+}

@@ -19,17 +19,6 @@ extension Member {
     fileprivate var isDialable: Bool { (try? ListenAddress(parsing: address))?.isDialable == true }
 }
 
-/// Knows which nodes have asked to be added.
-protocol ClusterApplicants: Sendable {
-    var applicants: [Member] { get }
-}
-
-/// Queries the status of members.
-protocol ClusterReports: Sendable {
-    /// Returns the reports of the members that answer.
-    func reports(from members: [Member]) async -> [NodeID: MemberReport]
-}
-
 extension HTTPRoutes {
     /// Answers `GET /cluster`.
     func overview() async throws -> Response {

@@ -1,14 +1,7 @@
+import Cluster
 // The interface between `PeerNetwork`, which tracks connected peers, and the transports, which carry bytes. Both
 // transports separate control traffic from bulk traffic, are bounded, and drop rather than wait.
-import Cluster
-
-/// How peers talk once they have shaken hands.
-enum PeerTransportKind: String, Sendable, CaseIterable {
-    /// Client-streaming gRPC calls.
-    case grpc
-    /// Length-prefixed frames over TCP connections.
-    case tcp
-}
+import Raft
 
 /// The outgoing channel to one connected peer.
 protocol PeerChannel: AnyObject, Sendable {
@@ -51,4 +44,12 @@ enum PeerLimits {
     /// The most nodes in each list of a handshake, and the size limit of each string in its identity.
     static let handshakeMembersMax = 1024
     static let handshakeTextBytesMax = 1024
+}
+
+/// Carries messages to other nodes. `PeerNetwork` implements it for both TCP and gRPC.
+protocol PeerTransport: AnyObject, Sendable {
+    /// Must not block; may drop.
+    func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID)
+    /// Whether a message sent to the peer now is expected to arrive.
+    func canReach(_ peer: NodeID) -> Bool
 }

@@ -2,7 +2,6 @@
 // nodes with different values refuse each other.
 import Cluster
 import Raft
-import StrataProtocol
 
 /// The heartbeat interval and the election time-out.
 struct PeerTiming: Hashable, Sendable {
@@ -39,22 +38,5 @@ struct PeerTiming: Hashable, Sendable {
         settings.raft.stallTicks = max(standard.stallTicks, 2 * loss)
         // A request's time-out, in nanoseconds, lasts at least six election time-outs.
         settings.requestTimeout = max(settings.requestTimeout, UInt64(electionMilliseconds) * 6_000_000)
-    }
-}
-
-extension Strata_V1_PeerIdentity {
-    /// The reason to refuse a sender whose timing differs from `own`. Older versions send no timing and pass.
-    func timingRefusal(_ own: PeerTiming) -> PeerRefusalReason? {
-        guard heartbeatMilliseconds != 0 || electionMilliseconds != 0 else { return nil }
-        guard
-            Int(heartbeatMilliseconds) != own.heartbeatMilliseconds
-                || Int(electionMilliseconds) != own.electionMilliseconds
-        else { return nil }
-        let text =
-            "it was started with --heartbeat-interval \(heartbeatMilliseconds) and --election-timeout "
-            + "\(electionMilliseconds), this node with \(own.heartbeatMilliseconds) and \(own.electionMilliseconds): "
-            + "these "
-            + "are equal on all members; to change them, stop all members and start all with the new ones"
-        return PeerRefusalReason(why: text, told: text)
     }
 }

@@ -15,9 +15,6 @@ final class RESPConnection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Asks a connection to answer what is in flight and to end.
-    struct Drain: Sendable {}
-
     private enum Stage {
         case open
         /// The last answer is written; further input is discarded.
@@ -157,7 +154,7 @@ extension RESPConnection {
         case ChannelEvent.inputClosed:
             isInputClosed = true
             if stage == .open { proceed() } else if isLastAnswerSent { context.close(promise: nil) }
-        case is Drain:
+        case is ConnectionDrain:
             isDraining = true
             proceed()
         default:

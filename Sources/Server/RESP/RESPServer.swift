@@ -128,7 +128,7 @@ final class RESPServer: Sendable {
     func close() async {
         try? await listener.close().get()
         let open = connections.startClosing()
-        for channel in open { channel.pipeline.fireUserInboundEventTriggered(RESPConnection.Drain()) }
+        for channel in open { channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain()) }
         let cut = listener.eventLoop.scheduleTask(in: .milliseconds(RESPLimits.shutdownMillisecondsMax)) {
             for channel in open { channel.close(promise: nil) }
         }

@@ -6,33 +6,6 @@ import Logging
 import Synchronization
 import Telemetry
 
-/// A fixed-window rate limit for log lines: the first few are written, the rest are counted.
-struct LineWindow {
-    /// Lines of one kind that are written within ``interval``.
-    static let linesMax = 5
-    /// Nanoseconds.
-    static let interval: UInt64 = 10_000_000_000
-
-    private var startedAt: UInt64 = 0
-    private var lines = 0
-    private var leftOut: UInt64 = 0
-
-    /// Returns nil if the line must be suppressed; otherwise the number of lines suppressed before it.
-    mutating func admit(now: UInt64) -> UInt64? {
-        if lines == 0 || now &- startedAt >= Self.interval {
-            startedAt = now
-            lines = 0
-        }
-        guard lines < Self.linesMax else {
-            leftOut += 1
-            return nil
-        }
-        lines += 1
-        defer { leftOut = 0 }
-        return leftOut
-    }
-}
-
 /// The rate limit between ``Diagnostics`` and the node's logger.
 final class DiagnosticsLog: Sendable {
     private let logger: Logger

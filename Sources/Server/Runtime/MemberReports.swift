@@ -9,12 +9,7 @@ import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
-/// One member's version and lag.
-struct MemberReport: Hashable, Sendable {
-    var version: String
-    /// Committed entries that the member lacks, over all its groups.
-    var entriesBehind: UInt64
-
+extension MemberReport {
     /// How long a member may take to answer.
     static let patience = Duration.milliseconds(700)
 

@@ -16,14 +16,6 @@ import Storage
 import StrataNode
 import Synchronization
 
-/// Carries messages to other nodes. `PeerNetwork` implements it for both TCP and gRPC.
-protocol PeerTransport: AnyObject, Sendable {
-    /// Must not block; may drop.
-    func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID)
-    /// Whether a message sent to the peer now is expected to arrive.
-    func canReach(_ peer: NodeID) -> Bool
-}
-
 final class NodeRuntime: Sendable {
     /// Log writers; groups are spread over them.
     static let storageThreads = 2

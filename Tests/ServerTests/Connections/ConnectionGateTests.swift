@@ -156,7 +156,7 @@ import Testing
         link.accepted.close()
         link.server.embeddedEventLoop.run()
         let silent = try Link(gate(), on: .resp)
-        silent.server.pipeline.fireUserInboundEventTriggered(RESPConnection.Drain())
+        silent.server.pipeline.fireUserInboundEventTriggered(ConnectionDrain())
         #expect(!link.isActive && !silent.isActive)
     }
 

@@ -106,3 +106,20 @@ extension Strata_V1_PeerMember {
         Member(id: NodeID(raftID), name: nodeID, incarnation: incarnation, address: address)
     }
 }
+
+extension Strata_V1_PeerIdentity {
+    /// The reason to refuse a sender whose timing differs from `own`. Older versions send no timing and pass.
+    func timingRefusal(_ own: PeerTiming) -> PeerRefusalReason? {
+        guard heartbeatMilliseconds != 0 || electionMilliseconds != 0 else { return nil }
+        guard
+            Int(heartbeatMilliseconds) != own.heartbeatMilliseconds
+                || Int(electionMilliseconds) != own.electionMilliseconds
+        else { return nil }
+        let text =
+            "it was started with --heartbeat-interval \(heartbeatMilliseconds) and --election-timeout "
+            + "\(electionMilliseconds), this node with \(own.heartbeatMilliseconds) and \(own.electionMilliseconds): "
+            + "these "
+            + "are equal on all members; to change them, stop all members and start all with the new ones"
+        return PeerRefusalReason(why: text, told: text)
+    }
+}

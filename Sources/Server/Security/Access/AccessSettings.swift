@@ -12,14 +12,20 @@ enum AuthMode: String, CaseIterable, Sendable {
 
 /// The values of ``Setting/ofAccess``.
 struct AccessSettings: Sendable {
+    /// What one node, client or user may use in a second; 0 for no limit.
+    struct Rate: Hashable, Sendable {
+        var requests: UInt64 = 0
+        var bytes: UInt64 = 0
+    }
+
     var mode = AuthMode.off
     /// Holds the one-time token for the first administrator; nil if the node makes one.
     var bootstrapFile: String?
     /// Nil: no audit log.
     var auditFile: String?
-    var nodeRate = RequestLimits.Rate()
-    var clientRate = RequestLimits.Rate()
-    var userRate = RequestLimits.Rate()
+    var nodeRate = Rate()
+    var clientRate = Rate()
+    var userRate = Rate()
     /// 0: no limit.
     var userConnectionsMax = 0
     /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. No flag sets them. The

@@ -125,3 +125,14 @@ struct RESPAccess {
         }
     }
 }
+
+extension RESPReply {
+    /// A refusal with the code words of Redis, which client libraries know.
+    init(_ refusal: AccessRefusal) {
+        switch refusal.reason {
+        case .unauthenticated: self = .error("NOAUTH Authentication required.")
+        case .denied: self = .error("NOPERM \(refusal.sentence)")
+        case .limited, .unavailable: self = .error("TRYAGAIN \(refusal.sentence)")
+        }
+    }
+}

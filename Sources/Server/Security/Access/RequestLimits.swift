@@ -5,17 +5,11 @@ import Synchronization
 
 /// The quotas of one node.
 final class RequestLimits: Sendable {
-    /// What one bucket's owner may use in a second; 0 for no limit.
-    struct Rate: Hashable, Sendable {
-        var requests: UInt64 = 0
-        var bytes: UInt64 = 0
-    }
-
     private struct Buckets {
         private var requests: RateTable
         private var bytes: RateTable
 
-        init(_ rate: Rate) {
+        init(_ rate: AccessSettings.Rate) {
             requests = RateTable(perSecond: rate.requests)
             bytes = RateTable(perSecond: rate.bytes)
         }
@@ -56,7 +50,7 @@ final class RequestLimits: Sendable {
 
     init(_ settings: AccessSettings, now: @escaping @Sendable () -> UInt64) {
         let rates = [settings.clientRate, settings.userRate, settings.nodeRate]
-        hasRates = rates.contains { $0 != Rate() }
+        hasRates = rates.contains { $0 != AccessSettings.Rate() }
         countsBytes = rates.contains { $0.bytes > 0 }
         userConnectionsMax = settings.userConnectionsMax
         self.now = now

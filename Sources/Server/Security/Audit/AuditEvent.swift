@@ -4,8 +4,13 @@ import AccessControl
 import Cluster
 import Foundation
 import GRPCCore
-import HTTPTypes
 import NIOCore
+
+/// A failure in the terms of one protocol.
+protocol FrontEndError: Error {
+    /// Whether the request may have been applied.
+    var isOutcomeUnknown: Bool { get }
+}
 
 /// An administrative change or a refused attempt.
 struct AuditEvent: Sendable {
@@ -18,7 +23,7 @@ struct AuditEvent: Sendable {
         init(_ error: any Error) {
             var isUnknown = (error as? AccessError)?.code == .unknown
             if case .unknown? = error as? RequestError { isUnknown = true }
-            if (error as? HTTPProblem)?.status == .gatewayTimeout { isUnknown = true }
+            if (error as? any FrontEndError)?.isOutcomeUnknown == true { isUnknown = true }
             if (error as? RPCError)?.code == .deadlineExceeded { isUnknown = true }
             self = isUnknown ? .unknown : .failed
         }

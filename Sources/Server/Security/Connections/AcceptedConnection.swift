@@ -72,3 +72,6 @@ final class AcceptedConnection: Sendable {
     /// The same after the current read. An HTTP/2 stream must not close its connection while a frame is delivered.
     func evictSoon() { channel.eventLoop.execute { self.evict() } }
 }
+
+/// An event that asks a connection to answer what is in flight and to end.
+struct ConnectionDrain: Sendable {}

@@ -85,7 +85,7 @@ final class ConnectionGate: Sendable {
 
     /// Counts a new HTTP/2 stream if it is a stranger's. Call it on the connection's event loop.
     /// - Returns: where the stream's unfinished messages count; nil for a node certificate, or without security.
-    func accept(stream: any Channel) -> MessageLimit.Account? {
+    func accept(stream: any Channel) -> SharedBudget.Account? {
         guard isSecured, let parent = stream.parent, let connection = connection(of: parent) else { return nil }
         if connection.isUnauthenticated {
             strangerStreams.acquire(1, for: connection)?.evictSoon()

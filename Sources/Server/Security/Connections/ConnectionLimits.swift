@@ -9,6 +9,8 @@ struct ConnectionLimits: Hashable, Sendable {
     static let strangerTimeMax = TimeAmount.seconds(10)
     /// After so many bytes of a stranger, with its handshake, the node stops reading. A whole TLS record fits.
     static let strangerBytesMax = 32 * 1024
+    /// The largest head of an HTTP request.
+    static let httpHeadBytesMax = 256 * 1024
     /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may come last.
     static let longHeadsMax = 32
     /// Open HTTP/2 streams of all strangers of a secured node.

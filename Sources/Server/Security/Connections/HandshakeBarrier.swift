@@ -86,7 +86,7 @@ final class HandshakeBarrier: ChannelDuplexHandler {
             case TLSUserEvent.handshakeCompleted:
                 completeHandshake(context)
                 guard isOpen else { return }
-            case ChannelEvent.inputClosed, is ChannelShouldQuiesceEvent, is RESPConnection.Drain:
+            case ChannelEvent.inputClosed, is ChannelShouldQuiesceEvent, is ConnectionDrain:
                 // The front end would wait for its last words to be sent, and hold up a node that stops.
                 guard context.channel.isActive else { break }
                 shut()

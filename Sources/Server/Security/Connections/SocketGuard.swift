@@ -90,7 +90,7 @@ final class SocketGuard: ChannelDuplexHandler {
         if !barrier.isOpen {
             drop(.handshake, context)
         } else if connection.listener == .http, gate.allowLongHead(connection) {
-            strangerBytesLeft += HTTPConnectionHandler.headBytesMax
+            strangerBytesLeft += ConnectionLimits.httpHeadBytesMax
         }
     }
 

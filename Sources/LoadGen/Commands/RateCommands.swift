@@ -1,0 +1,35 @@
+// `LoadGen search` and `LoadGen sweep`: the commands that offer load at one rate after another.
+import ArgumentParser
+
+struct SearchCommand: ParsableCommand, LabCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "search", abstract: "Finds the highest rate that keeps an objective without a growing queue.")
+
+    @OptionGroup var rate: RateOptions
+    @OptionGroup var options: LabOptions
+
+    var kind: SuitePlan.Kind { .search }
+
+    func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
+        if options.duration == nil { plan.writeSeconds = 2 }
+        plan.rates = try rate.plan(isSearch: true, rates: nil, plan)
+    }
+}
+
+struct SweepCommand: ParsableCommand, LabCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "sweep", abstract: "Measures latency against throughput, and names the knee of the curve.")
+
+    @Option(help: "The rates, per second, separated by commas (default: doubled from --from until one fails).")
+    var rates: String?
+
+    @OptionGroup var rate: RateOptions
+    @OptionGroup var options: LabOptions
+
+    var kind: SuitePlan.Kind { .sweep }
+
+    func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
+        if options.duration == nil { plan.writeSeconds = 2 }
+        plan.rates = try rate.plan(isSearch: false, rates: rates, plan)
+    }
+}
