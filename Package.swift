@@ -32,6 +32,15 @@ func engine(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target 
     module(name, in: "Engine/", dependencies)
 }
 
+/// A library below Sources/Server or Sources/LoadGen.
+func part(
+    _ name: String, in folder: String, _ dependencies: [Target.Dependency], resources: [Resource]? = nil
+) -> Target {
+    .target(
+        name: name, dependencies: dependencies, path: "Sources/\(folder)", resources: resources, swiftSettings: settings
+    )
+}
+
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = settings
 ) -> Target {
@@ -53,8 +62,7 @@ let http2: [Target.Dependency] = [
     .product(name: "NIOHPACK", package: "swift-nio-http2"),
 ]
 let httpClient: [Target.Dependency] = [
-    .product(name: "AsyncHTTPClient", package: "async-http-client"),
-    .product(name: "NIOHTTP1", package: "swift-nio"),
+    .product(name: "AsyncHTTPClient", package: "async-http-client")
 ]
 let tls: [Target.Dependency] = [
     .product(name: "NIOSSL", package: "swift-nio-ssl"),
@@ -68,8 +76,18 @@ let cryptography: [Target.Dependency] = [
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram = Target.Dependency.product(name: "Histogram", package: "hdrhistogram-swift")
+let hummingbird = Target.Dependency.product(name: "Hummingbird", package: "hummingbird")
+let http1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
+let embeddedNIO = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
+let yaml = Target.Dependency.product(name: "Yams", package: "Yams")
+let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
+let system = Target.Dependency.product(name: "SystemPackage", package: "swift-system")
+let configuration = Target.Dependency.product(name: "Configuration", package: "swift-configuration")
+let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
+let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 
-let consolePage = ["html", "css", "js"].map { Resource.embedInCode("Console/Page/console.\($0)") }
+let consolePage = ["html", "css", "js"].map { Resource.embedInCode("Page/console.\($0)") }
 
 func benchmarks(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
@@ -146,7 +164,7 @@ let package = Package(
         disk("SimulatedIO", ["Base", "FileIO"]),
         disk("FaultyIO", ["Base", "FileIO"]),
 
-        engine("Telemetry", [.product(name: "CoreMetrics", package: "swift-metrics")]),
+        engine("Telemetry", [metrics]),
         engine("Memory", ["CEngine", "CJemalloc"]),
         engine("Records", ["CEngine", "CLz4", "CZstd", "CZlib"]),
         engine("SegmentedLog", ["FileIO", "CEngine"]),
@@ -181,33 +199,108 @@ let package = Package(
             name: "LabKit", dependencies: ["Base", "Telemetry", histogram], path: "Sources/LabKit",
             swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
+
+        part(
+            "ServerConfig", in: "Server/Configuration",
+            [
+                "Base", "BuildInfo", "Cluster", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft", "Storage",
+                "StrataNode", "Telemetry", arguments, configuration, logging, yaml,
+            ] + nio),
+        part(
+            "FrontEndKit", in: "Server/FrontEnd",
+            [
+                "AccessControl", "Base", "Broker", "Cluster", "KeyValue", "PosixIO", "Raft", "ServerConfig",
+                "Telemetry", hummingbird, lifecycle, logging, system, tracing,
+            ] + grpc + nio + tls + cryptography),
+        part(
+            "PeerNetworking", in: "Server/PeerTransport",
+            [
+                "Base", "Cluster", "FrontEndKit", "Raft", "ServerConfig", "StrataClient", "StrataProtocol", lifecycle,
+                logging,
+            ] + grpc + nio + tls),
+        part(
+            "ServerRuntime", in: "Server/Runtime",
+            [
+                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
+                "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "ServerConfig", "Storage",
+                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", configuration, lifecycle, logging, metrics,
+                signals,
+            ] + grpc),
+        part(
+            "RESPFrontEnd", in: "Server/RESP",
+            ["AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "ServerConfig", lifecycle, logging] + nio),
+        part(
+            "GRPCFrontEnd", in: "Server/GRPC",
+            [
+                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
+                "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient", "StrataNode", "StrataProtocol",
+                lifecycle, logging,
+            ] + grpc + nio + http2),
+        part(
+            "HTTPFrontEnd", in: "Server/HTTP",
+            [
+                "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode",
+                http1, hummingbird, lifecycle, logging,
+            ] + nio),
+        part(
+            "WebConsole", in: "Server/Console",
+            [
+                "AccessControl", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
+                "HTTPFrontEnd", "KeyValue", "PeerNetworking", "Raft", "ServerConfig", "ServerRuntime", "Storage",
+                "StrataNode", "Telemetry", hummingbird, lifecycle,
+            ] + nio + cryptography, resources: consolePage),
+        part(
+            "ServerCommands", in: "Server/Commands",
+            [
+                "AccessControl", "Base", "Broker", "Cluster", "FileIO", "FrontEndKit", "IOBackend", "PosixIO", "Raft",
+                "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", arguments, http1, signals,
+            ] + nio + httpClient + tls),
+        part(
+            "ServerProgram", in: "Server/Program",
+            [
+                "Cluster", "CommandOptions", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd",
+                "IOBackend", "PeerNetworking", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerRuntime",
+                "StrataNode", "WebConsole", arguments, configuration, lifecycle, logging, signals,
+            ] + nio),
         .executableTarget(
-            name: "Server",
-            dependencies: [
-                "CommandOptions",
-                "Base", "FileIO", "PosixIO", "IOBackend", "FaultyIO", "Memory", "Storage", "SegmentedLog", "Raft",
-                "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "ReplicatedStore", "StrataNode",
-                "Records", "Telemetry", "StrataProtocol", "StrataClient", "BuildInfo", "AccessControl", logging,
+            name: "Server", dependencies: ["ServerProgram"], path: "Sources/Server/Main", swiftSettings: settings),
+
+        part(
+            "LoadCore", in: "LoadGen/Core",
+            [
+                "Base", "IOBackend", "LabKit", "Memory", "Records", "Storage", "StrataClient", "StrataProtocol",
+                arguments, embeddedNIO,
+            ] + grpc + nio + tls),
+        part(
+            "LabCluster", in: "LoadGen/Cluster",
+            ["Base", "LabKit", "LoadCore", "StrataClient", arguments, http1] + nio + httpClient + tls + cryptography,
+            resources: [.embedInCode("Faults/ClockShift/clock-shift.c")]),
+        part(
+            "StorageLab", in: "LoadGen/Storage",
+            [
+                "Base", "CommandOptions", "FileIO", "IOBackend", "LabCluster", "LabKit", "LoadCore", "Memory",
+                "Storage", "Telemetry", "UringIO", arguments,
+            ]),
+        part(
+            "LabScenarios", in: "LoadGen/Scenarios",
+            [
+                "Base", "LabCluster", "LabKit", "LoadCore", "Memory", "Records", "Storage", "StrataClient",
+                "StrataProtocol", arguments, http1,
+            ] + grpc + nio + httpClient),
+        part(
+            "LabComparison", in: "LoadGen/Comparison",
+            [
+                "Base", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "Memory", "StorageLab", "Telemetry",
                 arguments,
-                .product(name: "Hummingbird", package: "hummingbird"),
-                .product(name: "Yams", package: "Yams"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-                .product(name: "SystemPackage", package: "swift-system"),
-                .product(name: "Configuration", package: "swift-configuration"),
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ] + grpc + nio + http2 + httpClient + tls + cryptography,
-            path: "Sources/Server", resources: consolePage, swiftSettings: settings),
+            ]),
+        part(
+            "LoadGenCommands", in: "LoadGen/Commands",
+            [
+                "Base", "CommandOptions", "LabCluster", "LabComparison", "LabKit", "LabScenarios", "LoadCore",
+                "StorageLab", arguments,
+            ]),
         .executableTarget(
-            name: "LoadGen",
-            dependencies: [
-                "CommandOptions", "Base", "LabKit", "StrataClient", "StrataProtocol", "Storage", "Memory", "Records",
-                "Telemetry",
-                "FileIO", "PosixIO", "UringIO", "IOBackend", logging, arguments, histogram,
-            ] + grpc + nio + httpClient + tls + cryptography,
-            path: "Sources/LoadGen", resources: [.embedInCode("Faults/ClockShift/clock-shift.c")],
-            swiftSettings: settings),
+            name: "LoadGen", dependencies: ["LoadGenCommands"], path: "Sources/LoadGen/Main", swiftSettings: settings),
 
         .executableTarget(
             name: "EventStream", dependencies: ["StrataClient"], path: "Examples/EventStream", swiftSettings: settings),
@@ -282,15 +375,12 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "CommandOptions", "Base", "Server", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService",
-                "Records",
-                "StrataProtocol", "StrataClient", "Raft", "FileIO", "FaultyIO", "PosixIO", "SimulatedIO",
-                "SegmentedLog", "Storage", "StrataNode", "Telemetry", "TestSupport", "AccessControl", logging,
-                arguments,
-                .product(name: "Configuration", package: "swift-configuration"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
+                "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "FaultyIO", "FileIO",
+                "FrontEndKit", "GRPCFrontEnd", "GroupService", "HTTPFrontEnd", "KeyValue", "PeerNetworking", "PosixIO",
+                "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
+                "ServerRuntime", "SimulatedIO", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
+                "TestSupport", "WebConsole", arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle,
+                logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records"] + grpc + nio),
         .testTarget(
@@ -299,11 +389,10 @@ let package = Package(
         tests(
             "LoadGenTests",
             [
-                "CommandOptions", "Base", "LoadGen", "LabKit", "Records", "StrataClient", "Storage", "Memory",
-                "IOBackend", arguments,
-            ]
-                + grpc + nio),
-        tests("ClusterProcessTests", ["Base", "Server", "LoadGen", "LabKit", "StrataClient", "TestSupport"]),
+                "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
+                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", arguments,
+            ] + grpc),
+        tests("ClusterProcessTests", ["Base", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
     ]
 )
 
@@ -324,25 +413,17 @@ if Context.environment["STRATA_DOCS"] != nil {
     package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.5.0"))
 }
 
-// The parsers' fuzzer looks inside modules, which release builds only allow when they are asked to: STRATA_FUZZ=1, and
-// `-Xswiftc -enable-testing` with `-c release`. It looks inside Server too, which can only be linked into another
-// program as a library without its entry point: such a build makes no server.
-if Context.environment["STRATA_FUZZ"] != nil, let place = package.targets.firstIndex(where: { $0.name == "Server" }) {
-    let server = package.targets[place]
-    package.targets[place] = .target(
-        name: server.name, dependencies: server.dependencies, path: server.path, exclude: ["Main.swift"],
-        resources: server.resources, swiftSettings: settings)
-    package.products.removeAll { $0.name == server.name }
+// The parsers' fuzzer looks inside modules, which only a debug build allows. So it is there only with STRATA_FUZZ=1.
+if Context.environment["STRATA_FUZZ"] != nil {
     package.targets.append(
         .executableTarget(
             name: "ParserFuzz",
             dependencies: [
-                "Base", "Storage", "SegmentedLog", "Records", "Memory", "CEngine", "FileIO", "SimulatedIO",
-                "TestSupport", "Raft", "Cluster", "KeyValue", "Broker", "StrataNode", "StrataProtocol", "Server",
-                "AccessControl", logging,
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-            ] + nio + grpc,
-            path: "Tests/Fuzz", swiftSettings: settings))
+                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "FileIO", "FrontEndKit", "HTTPFrontEnd",
+                "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
+                "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol", "TestSupport", embeddedNIO,
+                logging,
+            ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
 }
 
 // SwiftPM links all tests into one program. TEST_TARGETS, a list with commas, leaves out the others.

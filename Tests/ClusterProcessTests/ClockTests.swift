@@ -3,7 +3,7 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
 
 extension ProcessTests {
     @Suite(.enabled(if: ClockShift.isPossible, "needs a C compiler for the false clock")) struct ClockTests {

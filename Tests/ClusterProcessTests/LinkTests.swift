@@ -7,7 +7,7 @@ import StrataClient
 import TestSupport
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
 
 extension ProcessTests {
     @Suite(.enabled(if: NamespaceNetwork.isPossible, "needs root and iproute2 for network namespaces")) struct LinkTests

@@ -6,7 +6,7 @@ import LabKit
 import TestSupport
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
 
 /// Bytes that nodes have sent to one other node, from their metrics.
 private func sentBytes(to peer: String, by addresses: [String], in folder: String) throws -> Double {

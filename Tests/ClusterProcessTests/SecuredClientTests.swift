@@ -4,7 +4,8 @@ import StrataClient
 import TestSupport
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LoadCore
 
 extension ProcessTests {
     @Suite struct SecuredClientTests {

@@ -2,7 +2,9 @@
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabScenarios
+@testable import LoadCore
 
 @Suite struct ClosedLoopTests {
     private let codec = KeyValueCodec(seed: 11, valueBytes: 64)

@@ -4,7 +4,10 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabComparison
+@testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct CommandTests {
     @Test func everythingHasItsLine() throws {
@@ -50,7 +53,7 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: results) }
         var stored = report(["LoadGen"])
         _ = try RunFiles.write(stored, results: results)
-        func verify(_ run: String) throws -> LoadGen.ExitStatus {
+        func verify(_ run: String) throws -> LoadCore.ExitStatus {
             try VerifyCommand.parse([run, "--results", results, "--strict"]).execute([])
         }
         #expect(try verify("r") == .success)

@@ -4,7 +4,10 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabComparison
+@testable import LoadCore
+@testable import LoadGenCommands
+@testable import StorageLab
 
 private func command(_ line: String...) throws -> CompareCommand { try CompareCommand.parse(line) }
 

@@ -2,7 +2,8 @@
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabScenarios
+@testable import LoadCore
 
 @Suite struct CostMeterTests {
     @Test func eachLapHasItsOwnOperations() {

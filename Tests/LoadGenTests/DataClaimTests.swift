@@ -3,7 +3,8 @@ import Base
 import Foundation
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LoadCore
 
 @Suite struct DataClaimTests {
     private let parent = FileManager.default.temporaryDirectory.appendingPathComponent("claims-\(UUID())").path

@@ -2,7 +2,8 @@
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LoadCore
+@testable import LoadGenCommands
 
 struct ExitStatusTests {
     private let good = RunReport(
@@ -11,7 +12,7 @@ struct ExitStatusTests {
             host: "h", backend: "b", allocator: "a", durability: "d", topology: "t", engine: "e", transport: "p"),
         environment: RunEnvironment.capture(dataFolder: "/", checkout: nil))
 
-    private func status(_ runs: Result<RunReport, LoadGenError>...) -> LoadGen.ExitStatus {
+    private func status(_ runs: Result<RunReport, LoadGenError>...) -> LoadCore.ExitStatus {
         do throws(LoadGenError) {
             return try LabRun.runInOrder(runs, isStrict: false) { (run) throws(LoadGenError) in try run.get() }
         } catch {

@@ -5,7 +5,7 @@ import Glibc
 import LabKit
 import Synchronization
 
-@testable import LoadGen
+@testable import LoadCore
 
 final class FakeRESPServer: Sendable {
     enum Answer {

@@ -2,18 +2,18 @@
 import ArgumentParser
 import Testing
 
-@testable import LoadGen
+@testable import LoadGenCommands
 
 @Suite struct HelpTests {
     @Test(arguments: [["failover", "--help"], ["help", "failover"], ["failover", "-h"]])
     func aSubcommandTellsItsOwnOptions(arguments: [String]) throws {
-        let text = Main.help(try LoadGenCommand.parseAsRoot(arguments))
+        let text = LoadGenProgram.help(try LoadGenCommand.parseAsRoot(arguments))
         #expect(text.contains("--fault"))
         #expect(text.contains("--trials"))
     }
 
     @Test(arguments: [["--help"], ["help"]]) func theRootTellsItsSubcommands(arguments: [String]) throws {
-        let text = Main.help(try LoadGenCommand.parseAsRoot(arguments))
+        let text = LoadGenProgram.help(try LoadGenCommand.parseAsRoot(arguments))
         #expect(text.contains("failover"))
         #expect(text.contains("chaos"))
     }

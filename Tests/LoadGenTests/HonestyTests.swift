@@ -2,7 +2,8 @@
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabComparison
+@testable import LabScenarios
 
 @Suite struct HonestyTests {
     @Test func debtThatGrowsIsTold() {

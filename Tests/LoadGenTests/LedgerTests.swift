@@ -3,7 +3,7 @@ import LabKit
 import Records
 import Testing
 
-@testable import LoadGen
+@testable import LoadCore
 
 @Suite struct LedgerTests {
     @Test func keyValueVerdicts() {

@@ -6,7 +6,10 @@ import Glibc
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabScenarios
+@testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct LoadGenTests {
     @Test func onlyADebugBuildInACheckoutRebuildsItself() {

@@ -5,7 +5,7 @@ import LabKit
 import Synchronization
 import Testing
 
-@testable import LoadGen
+@testable import LoadCore
 
 @Suite struct OpenLoopTests {
     private let codec = KeyValueCodec(seed: 12, valueBytes: 32)

@@ -2,7 +2,8 @@
 import ArgumentParser
 import Testing
 
-@testable import LoadGen
+@testable import LabScenarios
+@testable import LoadCore
 
 @Suite struct ProgressTests {
     @Test func theOptionReachesThePlan() throws {

@@ -1,7 +1,7 @@
 // Tests the parser with replies truncated at every byte, and with malformed input.
 import Testing
 
-@testable import LoadGen
+@testable import LoadCore
 
 @Suite struct RESPParserTests {
     private func parse(_ text: String) -> (kind: RESPReply.Kind, payload: String, count: Int)? {

@@ -4,7 +4,9 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabComparison
+@testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct ReportCommandTests {
     private static let environment = RunEnvironment.capture(dataFolder: "/", checkout: nil)

@@ -3,7 +3,9 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabScenarios
+@testable import LoadCore
 
 @Suite struct RunningClusterUnitTests {
     @Test func theLeaderStandsInTheAnswerToINFO() {

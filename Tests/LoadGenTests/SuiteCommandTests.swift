@@ -2,7 +2,10 @@
 import ArgumentParser
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LoadCore
+@testable import LoadGenCommands
+@testable import StorageLab
 
 @Suite struct SuiteCommandTests {
     private func stages(_ line: String...) throws -> [LabRun.Stage] {

@@ -5,7 +5,10 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabScenarios
+@testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct WorkloadTests {
     private let codec = KeyValueCodec(seed: 13, valueBytes: 32)

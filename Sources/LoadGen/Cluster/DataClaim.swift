@@ -1,12 +1,13 @@
+import Base
+package import Foundation
+import Glibc
 // Records which run owns a data folder. A killed run can't clean up, so the next run in the same parent folder kills
 // the processes that still use the folder and removes it. The folder of a live run is never touched.
-import Base
-import Foundation
-import Glibc
+package import LoadCore
 
 /// A run's claim on its folder: a lock on the file `<folder>.loadgen-claim`. The kernel takes the lock back when the
 /// process ends, however it ends.
-final class DataClaim {
+package final class DataClaim {
     private let path: String
     private let file: Int32
 
@@ -19,7 +20,7 @@ final class DataClaim {
 
     /// Clears up what dead runs left beside `folder`, then claims `folder`, which need not exist yet.
     /// - Parameter keepsData: the data stays, even when the run is killed.
-    init(_ folder: String, keepsData: Bool = false) throws(LoadGenError) {
+    package init(_ folder: String, keepsData: Bool = false) throws(LoadGenError) {
         let parent = URL(fileURLWithPath: folder).deletingLastPathComponent().path
         do {
             try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
@@ -40,7 +41,7 @@ final class DataClaim {
     deinit { close(file) }
 
     /// Removes the claim once the folder is deleted or kept on purpose. Without this call, the next run cleans up.
-    func release() { unlink(path) }
+    package func release() { unlink(path) }
 
     private static func lock(_ path: String) throws(LoadGenError) -> Int32 {
         let deadline = MonotonicClock.now() + UInt64(lockSeconds * 1e9)
@@ -109,7 +110,7 @@ final class DataClaim {
     }
 
     /// Returns the processes whose `--data` is in `folder`. Zombies have no command line, so they are not listed.
-    static func processes(usingDataBelow folder: String) -> [pid_t] {
+    package static func processes(usingDataBelow folder: String) -> [pid_t] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
         return names.compactMap { pid_t($0) }.filter { pid in
             guard let line = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") else { return false }

@@ -4,7 +4,7 @@ import Base
 import LabKit
 import Synchronization
 
-final class ElectionWatch: Sendable {
+package final class ElectionWatch: Sendable {
     private struct State {
         var first: [String: UInt64] = [:]
         var newest: [String: UInt64] = [:]
@@ -18,7 +18,7 @@ final class ElectionWatch: Sendable {
     private static let metric = "strata_raft_term"
 
     /// Watches from a thread of its own until ``stop()``.
-    init(_ probes: [NodeProbe]) {
+    package init(_ probes: [NodeProbe]) {
         self.probes = probes
         WorkerThread(name: "elections") { [self] in
             while !state.withLock({ $0.isStopping }) {
@@ -34,7 +34,7 @@ final class ElectionWatch: Sendable {
 
     /// Ends the watch.
     /// - Returns: groups seen, and terms that began since each was first seen.
-    func stop() -> (groups: Int, elections: UInt64) {
+    package func stop() -> (groups: Int, elections: UInt64) {
         state.withLock { $0.isStopping = true }
         while !hasEnded.load(ordering: .acquiring) { MonotonicClock.sleep(seconds: 0.005) }
         look()

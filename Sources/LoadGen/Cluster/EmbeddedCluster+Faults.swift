@@ -1,8 +1,9 @@
-// Injects faults into single nodes of the embedded cluster, and undoes them.
 import Base
 import Foundation
 import Glibc
 import LabKit
+// Injects faults into single nodes of the embedded cluster, and undoes them.
+package import LoadCore
 
 extension EmbeddedCluster {
     /// The search for the leader skips a disturbed node, and its exit is not an error.
@@ -22,7 +23,7 @@ extension EmbeddedCluster {
 
     /// Injects `fault` into a node.
     /// - Returns: the time just before the injection.
-    func inject(_ fault: LeaderFault, at index: Int) throws(LoadGenError) -> UInt64 {
+    package func inject(_ fault: LeaderFault, at index: Int) throws(LoadGenError) -> UInt64 {
         if fault == .kill { return kill(index) }
         if fault == .transfer { return try transfer(from: index) }
         let now = MonotonicClock.now()
@@ -41,7 +42,7 @@ extension EmbeddedCluster {
     }
 
     /// Undoes `fault`. Does not wait for the node to catch up.
-    func undo(_ fault: LeaderFault, at index: Int) throws(LoadGenError) {
+    package func undo(_ fault: LeaderFault, at index: Int) throws(LoadGenError) {
         switch fault {
         case .kill: try start(index)
         case .transfer: break
@@ -59,7 +60,7 @@ extension EmbeddedCluster {
     }
 
     /// SIGSTOP. The node counts as disturbed until ``resume(_:)``.
-    func pause(_ index: Int) {
+    package func pause(_ index: Int) {
         nodes[index].isDisturbed = true
         nodes[index].process?.send(SIGSTOP)
     }

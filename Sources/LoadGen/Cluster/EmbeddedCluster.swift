@@ -1,65 +1,80 @@
-// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. Its owner must
-// call `close(keepLogs:)`, which kills the nodes and removes their data unless it is to be kept.
 import Base
-import Foundation
+package import Foundation
 import Glibc
 import LabKit
+// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. Its owner must
+// call `close(keepLogs:)`, which kills the nodes and removes their data unless it is to be kept.
+package import LoadCore
 
 /// One node of the embedded cluster.
-struct EmbeddedNode: Sendable {
-    let name: String
-    let grpc: SocketAddress
-    let http: SocketAddress
-    let resp: SocketAddress
-    let dataFolder: String
+package struct EmbeddedNode: Sendable {
+    package let name: String
+    package let grpc: SocketAddress
+    package let http: SocketAddress
+    package let resp: SocketAddress
+    package let dataFolder: String
     let logPath: String
-    var arguments: [String]
+    package var arguments: [String]
     /// A prefix of the command line, e.g. to enter a network namespace.
     var entry: [String] = []
     /// Its wall clock, where that can be set.
     var clock: ClockShift?
-    var process: ChildProcess?
+    package var process: ChildProcess?
     /// It lost its folder and asks to be added as a new member.
     var joins = false
     /// The node is paused, is shutting down or may die of a fault. It is not `reachable`, and its exit is not an error.
     var isDisturbed = false
 
-    var probe: NodeProbe { NodeProbe(address: http) }
+    package var probe: NodeProbe { NodeProbe(address: http) }
 }
 
 /// Nodes under LoadGen's control. Used by the main thread only.
-final class EmbeddedCluster {
-    struct Options {
-        var nodes = 3
+package final class EmbeddedCluster {
+    package struct Options {
+        package var nodes = 3
         /// Absolute; holds the nodes' folders and logs.
-        var folder: String
-        var keepData = false
-        var seed: UInt64
+        package var folder: String
+        package var keepData = false
+        package var seed: UInt64
         /// Further arguments for each server.
-        var serverArguments: [String] = []
+        package var serverArguments: [String] = []
         /// The network between the nodes.
-        var network = NetworkKind.loopback
+        package var network = NetworkKind.loopback
         /// Whether the nodes' wall clocks can be set; needs a C compiler.
-        var hasFalseClocks = false
-        var security = SecurityLevel.off
+        package var hasFalseClocks = false
+        package var security = SecurityLevel.off
+
+        package init(
+            nodes: Int = 3, folder: String, keepData: Bool = false, seed: UInt64, serverArguments: [String] = [],
+            network: NetworkKind = .loopback, hasFalseClocks: Bool = false, security: SecurityLevel = .off
+        ) {
+            self.nodes = nodes
+            self.folder = folder
+            self.keepData = keepData
+            self.seed = seed
+            self.serverArguments = serverArguments
+            self.network = network
+            self.hasFalseClocks = hasFalseClocks
+            self.security = security
+        }
     }
 
-    var nodes: [EmbeddedNode] = []
+    package var nodes: [EmbeddedNode] = []
     /// The network between the nodes.
-    private(set) var network = ClusterNetwork.loopback
+    package private(set) var network = ClusterNetwork.loopback
     /// Nil without security.
-    private(set) var security: EmbeddedSecurity?
+    package private(set) var security: EmbeddedSecurity?
     /// Whether the data stays when the cluster is taken down.
     private var keepsData: Bool
     private let options: Options
     private let executable: String
 
-    static let startSeconds = 20.0
+    package static let startSeconds = 20.0
     static let stopSeconds = 10.0
     private static let logTailLines = 15
 
     /// Prepares the folder, the ports and the network; starts no node yet.
-    init(_ options: Options, serverExecutable: String) throws(LoadGenError) {
+    package init(_ options: Options, serverExecutable: String) throws(LoadGenError) {
         self.options = options
         keepsData = options.keepData
         executable = serverExecutable
@@ -104,12 +119,12 @@ final class EmbeddedCluster {
     }
 
     /// Keeps the data after shutdown, so that a failure can be investigated.
-    func keepData() {
+    package func keepData() {
         keepsData = true
     }
 
     /// Whether the nodes' wall clocks can be set.
-    var hasFalseClocks: Bool { options.hasFalseClocks }
+    package var hasFalseClocks: Bool { options.hasFalseClocks }
 
     /// Sets a node's wall clock ahead of the true one, or behind it.
     func setClock(ahead seconds: Double, at index: Int) throws(LoadGenError) {
@@ -177,12 +192,12 @@ final class EmbeddedCluster {
         return links
     }
 
-    static func serverPath(beside loadgen: String) -> String {
+    package static func serverPath(beside loadgen: String) -> String {
         URL(fileURLWithPath: loadgen).deletingLastPathComponent().appendingPathComponent("Server").path
     }
 
     /// The server's binary beside LoadGen's own.
-    static func serverExecutable() throws(LoadGenError) -> String {
+    package static func serverExecutable() throws(LoadGenError) -> String {
         let own: String
         do {
             own = try PackageCheckout.runningExecutable()
@@ -198,22 +213,22 @@ final class EmbeddedCluster {
         return path
     }
 
-    var folder: String { options.folder }
-    var respEndpoints: [SocketAddress] { nodes.map(\.resp) }
-    var grpcEndpoints: [SocketAddress] { nodes.map(\.grpc) }
+    package var folder: String { options.folder }
+    package var respEndpoints: [SocketAddress] { nodes.map(\.resp) }
+    package var grpcEndpoints: [SocketAddress] { nodes.map(\.grpc) }
     /// The processes of the running nodes.
-    var processes: [(name: String, pid: pid_t)] {
+    package var processes: [(name: String, pid: pid_t)] {
         nodes.compactMap { node in node.process.map { (node.name, $0.pid) } }
     }
 
     /// Starts every node whose `process` is nil.
-    func startAll() throws(LoadGenError) {
+    package func startAll() throws(LoadGenError) {
         for index in nodes.indices where nodes[index].process == nil {
             try start(index)
         }
     }
 
-    func start(_ index: Int) throws(LoadGenError) {
+    package func start(_ index: Int) throws(LoadGenError) {
         precondition(nodes[index].process == nil, "a node is started once")
         nodes[index].isDisturbed = false
         let line =
@@ -224,7 +239,7 @@ final class EmbeddedCluster {
 
     /// SIGKILL.
     /// - Returns: when, just before the signal was sent.
-    func kill(_ index: Int) -> UInt64 {
+    package func kill(_ index: Int) -> UInt64 {
         let now = MonotonicClock.now()
         nodes[index].process?.killNow()
         nodes[index].process = nil
@@ -233,7 +248,7 @@ final class EmbeddedCluster {
 
     /// SIGTERM to all, then waits for each.
     /// - Returns: the names of nodes that had to be killed.
-    func stopAll() -> [String] {
+    package func stopAll() -> [String] {
         for node in nodes { node.process?.send(SIGTERM) }
         var stubborn: [String] = []
         for index in nodes.indices {
@@ -245,7 +260,7 @@ final class EmbeddedCluster {
     }
 
     /// Kills the remaining nodes. Unless the data is to be kept, removes it, and the logs too if `keepLogs` is false.
-    func close(keepLogs: Bool) {
+    package func close(keepLogs: Bool) {
         for index in nodes.indices {
             nodes[index].process?.killNow()
             nodes[index].process = nil
@@ -262,7 +277,7 @@ final class EmbeddedCluster {
     }
 
     /// Waits until one node leads and every running, undisturbed node knows it.
-    func waitForLeader(seconds: Double = EmbeddedCluster.startSeconds) throws(LoadGenError) -> Int {
+    package func waitForLeader(seconds: Double = EmbeddedCluster.startSeconds) throws(LoadGenError) -> Int {
         let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
         while MonotonicClock.now() < deadline {
             try Interruption.check()
@@ -278,7 +293,7 @@ final class EmbeddedCluster {
     }
 
     /// Throws when a node that should run has ended.
-    func checkAlive() throws(LoadGenError) {
+    package func checkAlive() throws(LoadGenError) {
         for node in nodes where !node.isDisturbed {
             guard let process = node.process else { continue }
             let end: String
@@ -291,7 +306,7 @@ final class EmbeddedCluster {
         }
     }
 
-    func logTails() -> String {
+    package func logTails() -> String {
         nodes.map { "--- \($0.name) (\($0.logPath))\n" + logTail($0) }.joined()
     }
 

@@ -1,28 +1,29 @@
+import Base
+import LabKit
 // Tracks and removes the data that a run writes to an external cluster. Its topic and group names end with the run's
 // tag, and its keys begin with it. The run also creates a topic `loadgen-<tag>`, by which other runs find it, and
 // rewrites a heartbeat key of the same name every second. The next run removes the data of runs whose heartbeat has
 // stopped. Apart from the keys of a generators' meeting, names without such a tag are never touched.
-import Base
-import LabKit
+package import LoadCore
 import StrataClient
 import Synchronization
 
-final class Footprint: Sendable {
+package final class Footprint: Sendable {
     /// The two ranges of key numbers that a run may have written; both may be empty.
-    struct Keys: Hashable, Sendable {
+    package struct Keys: Hashable, Sendable {
         /// The number of keys, from 0, that kv_write or a `kv-*` workload may have written.
-        var written: UInt32 = 0
+        package var written: UInt32 = 0
         /// One past the last key of `search`, `sweep` or `failover`.
-        var offeredEnd = KeyValueCodec.firstOfferedKey
+        package var offeredEnd = KeyValueCodec.firstOfferedKey
         /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
-        var meeting: String?
+        package var meeting: String?
 
         var ranges: [Range<UInt32>] {
             [0..<written, KeyValueCodec.firstOfferedKey..<offeredEnd].filter { !$0.isEmpty }
         }
 
         /// `<heartbeats> <written> <offeredEnd>[ <meeting>]`, as the run's key holds it.
-        func text(heartbeats: UInt64) -> String {
+        package func text(heartbeats: UInt64) -> String {
             "\(heartbeats) \(written) \(offeredEnd)" + (meeting.map { " \($0)" } ?? "")
         }
 
@@ -48,7 +49,7 @@ final class Footprint: Sendable {
     }
 
     /// 8 hexadecimal digits.
-    let tag: String
+    package let tag: String
     private let cluster: RunningCluster
     private let client: StrataClient
     private let state = Mutex(State())
@@ -62,7 +63,7 @@ final class Footprint: Sendable {
     static let removeSeconds = 120.0
 
     /// Starts this run's heartbeat and removes the data of dead runs. Blocks the main thread.
-    init(in cluster: RunningCluster, tag: String, say: (String) -> Void) throws(LoadGenError) {
+    package init(in cluster: RunningCluster, tag: String, say: (String) -> Void) throws(LoadGenError) {
         self.cluster = cluster
         self.tag = tag
         var options = ClientOptions()
@@ -97,13 +98,13 @@ final class Footprint: Sendable {
     }
 
     /// Records which keys this run may write. Call it before writing them.
-    func cover(_ change: (inout Keys) -> Void) throws(LoadGenError) {
+    package func cover(_ change: (inout Keys) -> Void) throws(LoadGenError) {
         state.withLock { change(&$0.keys) }
         try writeHeartbeat()
     }
 
     /// Removes this run's topics, groups and recorded keys, also when the user has asked it to stop.
-    func remove() throws(LoadGenError) {
+    package func remove() throws(LoadGenError) {
         let (keys, heartbeating) = state.withLock { state in
             state.isOver = true
             return (state.keys, state.heartbeating)
@@ -129,7 +130,7 @@ final class Footprint: Sendable {
     }
 
     /// The tag in the name of a run's own topic.
-    static func tag(ofTopic name: String) -> String? {
+    package static func tag(ofTopic name: String) -> String? {
         guard name.hasPrefix(prefix), name.count == prefix.count + tagDigits else { return nil }
         let tag = String(name.dropFirst(prefix.count))
         return tag.allSatisfy { $0.isHexDigit && !$0.isUppercase } ? tag : nil

@@ -1,12 +1,13 @@
+import Glibc
 // Ports for the embedded nodes. They are taken from below the kernel's range for outgoing connections: a port from that
 // range could be taken by any client while its node is down, and the node could not come back.
-import Glibc
+package import LoadCore
 
-enum FreePorts {
+package enum FreePorts {
     private static let lowest: UInt16 = 17_000
 
     /// `count` different loopback ports on which nobody listens now.
-    static func find(_ count: Int, seed: UInt64) throws(LoadGenError) -> [UInt16] {
+    package static func find(_ count: Int, seed: UInt64) throws(LoadGenError) -> [UInt16] {
         let end = min(outgoingRangeStart(), 32_768)
         guard end > lowest, Int(end - lowest) > count * 4 else {
             throw LoadGenError.cluster(

@@ -5,7 +5,7 @@ import Base
 import Synchronization
 
 /// Polls each node from its own thread until `stop(struck:)`, a new leader's first commit, or `secondsMax`.
-final class LeadershipWatch: Sendable {
+package final class LeadershipWatch: Sendable {
     private struct State {
         var lostAt: UInt64?
         var ledAt: UInt64?
@@ -22,7 +22,7 @@ final class LeadershipWatch: Sendable {
     /// - Parameters:
     ///   - probes: one for each undisturbed node.
     ///   - leader: the id of the node that is about to be disturbed.
-    init(_ probes: [NodeProbe], leader: String) {
+    package init(_ probes: [NodeProbe], leader: String) {
         let deadline = MonotonicClock.now() + UInt64(Self.secondsMax * 1e9)
         for probe in probes {
             WorkerThread(name: "leadership") { [self] in
@@ -57,7 +57,7 @@ final class LeadershipWatch: Sendable {
     /// Ends the watch.
     /// - Returns: seconds from the fault until a node found the leader gone, until one led, and until that one had
     ///   committed; nil where none did.
-    func stop(struck: UInt64) -> (detected: Double?, elected: Double?, committed: Double?) {
+    package func stop(struck: UInt64) -> (detected: Double?, elected: Double?, committed: Double?) {
         state.withLock { state in
             state.isStopping = true
             func seconds(_ time: UInt64?) -> Double? {

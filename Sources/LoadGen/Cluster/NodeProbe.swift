@@ -1,49 +1,55 @@
-// Queries a node's state over HTTP with single requests that have a deadline. Not meant to generate load.
-import AsyncHTTPClient
+package import AsyncHTTPClient
 import Foundation
+// Queries a node's state over HTTP with single requests that have a deadline. Not meant to generate load.
+package import LoadCore
 import NIOCore
 import NIOHTTP1
 import NIOSSL
 import StrataClient
 
 /// What `/status` says.
-struct NodeReport: Decodable, Hashable, Sendable {
+package struct NodeReport: Decodable, Hashable, Sendable {
     var nodeId: String
-    var state: String
-    var term: UInt64
+    package var state: String
+    package var term: UInt64
     var commitIndex: UInt64
     var logLength: UInt64
-    var leader: String
+    package var leader: String
     var isLeader: Bool
 }
 
 /// What `/cluster` says.
-struct MembersReport: Decodable, Hashable, Sendable {
-    struct Member: Decodable, Hashable, Sendable {
-        var name: String
+package struct MembersReport: Decodable, Hashable, Sendable {
+    package struct Member: Decodable, Hashable, Sendable {
+        package var name: String
         /// The address of the member's gRPC listener.
-        var address: String
+        package var address: String
         /// Groups in which it votes.
         var votesIn: Int
     }
-    struct Group: Decodable, Hashable, Sendable {
-        var group: String
+    package struct Group: Decodable, Hashable, Sendable {
+        package var group: String
     }
-    var members: [Member]
-    var groups: [Group]
+    package var members: [Member]
+    package var groups: [Group]
     /// Nodes that asked to be added.
     var applicants: [String]
 }
 
-struct NodeProbe: Sendable {
-    let address: SocketAddress
+package struct NodeProbe: Sendable {
+    package let address: LoadCore.SocketAddress
     /// Nil uses ``ClusterAccess/current``.
-    var access: ClusterAccess?
+    package var access: ClusterAccess?
+
+    package init(address: LoadCore.SocketAddress, access: ClusterAccess? = nil) {
+        self.address = address
+        self.access = access
+    }
 
     private static let responseBytesMax = 4 << 20
 
     /// Lives as long as the process. Does not retry connections, so a killed node is noticed at once.
-    static let client: HTTPClient = {
+    package static let client: HTTPClient = {
         var configuration = HTTPClient.Configuration()
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
@@ -51,22 +57,22 @@ struct NodeProbe: Sendable {
     }()
 
     /// Nil when the node does not answer properly within `seconds`.
-    func status(seconds: Double = 0.5) -> NodeReport? {
+    package func status(seconds: Double = 0.5) -> NodeReport? {
         guard let body = get("/status", seconds: seconds) else { return nil }
         return try? JSONDecoder().decode(NodeReport.self, from: Data(body))
     }
 
     /// The members of the cluster as the node sees them.
-    func members(seconds: Double = 0.5) -> MembersReport? {
+    package func members(seconds: Double = 0.5) -> MembersReport? {
         guard let body = get("/cluster", seconds: seconds) else { return nil }
         return try? JSONDecoder().decode(MembersReport.self, from: Data(body))
     }
 
     /// The body of a 2xx answer; nil for any other answer, or none.
-    func get(_ path: String, seconds: Double) -> [UInt8]? { ask("GET", path, seconds: seconds) }
+    package func get(_ path: String, seconds: Double) -> [UInt8]? { ask("GET", path, seconds: seconds) }
 
     /// As ``get(_:seconds:)``, with any method. Blocks the thread.
-    func ask(_ method: String, _ path: String, json: String = "", seconds: Double) -> [UInt8]? {
+    package func ask(_ method: String, _ path: String, json: String = "", seconds: Double) -> [UInt8]? {
         guard let answer = answer(method, path, json: json, seconds: seconds), answer.isOK else { return nil }
         return answer.body
     }
@@ -83,7 +89,7 @@ struct NodeProbe: Sendable {
     }
 
     /// Nil when the request can't be sent, fails, or is not answered in time.
-    func answer(
+    package func answer(
         _ method: String, _ path: String, json: String, seconds: Double
     ) -> (isOK: Bool, body: [UInt8])? {
         let access = access ?? .current

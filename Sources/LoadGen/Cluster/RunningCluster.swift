@@ -1,20 +1,21 @@
+import Base
+package import LabKit
 // An external cluster, discovered from the address of any listener and described by its members. This type only reads;
 // `Footprint` tracks and removes the data that a run writes.
-import Base
-import LabKit
-import StrataClient
+package import LoadCore
+package import StrataClient
 
-struct RunningCluster: Sendable {
-    struct Member: Sendable {
+package struct RunningCluster: Sendable {
+    package struct Member: Sendable {
         /// host:port of its gRPC listener.
-        var grpc: String
+        package var grpc: String
         /// Nil when it has no such listener.
-        var resp: SocketAddress?
-        var details: NodeDetails
+        package var resp: SocketAddress?
+        package var details: NodeDetails
     }
 
     /// The members that answered.
-    let members: [Member]
+    package let members: [Member]
 
     /// Timeout for querying one listener or member.
     private static let askSeconds = 1.5
@@ -23,7 +24,7 @@ struct RunningCluster: Sendable {
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
     /// - Parameter endpoints: of gRPC, HTTP or RESP listeners of any members.
-    init(endpoints: [String]) throws(LoadGenError) {
+    package init(endpoints: [String]) throws(LoadGenError) {
         var problems: [String] = []
         for endpoint in endpoints {
             let address = try SocketAddress(parsing: endpoint)
@@ -69,7 +70,7 @@ struct RunningCluster: Sendable {
     }
 
     /// The gRPC address of the leader in an answer to INFO.
-    static func leader(in information: String) -> String? {
+    package static func leader(in information: String) -> String? {
         let name = "leader_address:"
         let line = information.split(whereSeparator: \.isNewline).first { $0.hasPrefix(name) }
         return line.map { String($0.dropFirst(name.count)) }.flatMap { $0.isEmpty ? nil : $0 }
@@ -104,16 +105,16 @@ struct RunningCluster: Sendable {
         return members
     }
 
-    var grpcEndpoints: [String] { members.map(\.grpc) }
-    var respEndpoints: [SocketAddress] { members.compactMap(\.resp) }
+    package var grpcEndpoints: [String] { members.map(\.grpc) }
+    package var respEndpoints: [SocketAddress] { members.compactMap(\.resp) }
 
     /// The RESP address of the current key-value leader; nil if there is no leader or it has no RESP listener.
-    func keyLeader() throws(LoadGenError) -> SocketAddress? {
+    package func keyLeader() throws(LoadGenError) -> SocketAddress? {
         try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }?.resp
     }
 
     /// The values of the members' options.
-    var facts: ServerFacts {
+    package var facts: ServerFacts {
         var labels = members[0].details.runtimeOptions
         for member in members.dropFirst() {
             labels.merge(member.details.runtimeOptions) { $0 == $1 ? $0 : Self.mixed }
@@ -121,7 +122,7 @@ struct RunningCluster: Sendable {
         return ServerFacts(labels)
     }
 
-    var build: ServerBuild {
+    package var build: ServerBuild {
         func common(_ values: [String]) -> String { Set(values).count == 1 ? values[0] : Self.mixed }
         return ServerBuild(
             version: common(members.map(\.details.version)), commit: common(members.map(\.details.commit)))

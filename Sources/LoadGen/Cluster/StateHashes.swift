@@ -2,7 +2,7 @@
 import Foundation
 import LabKit
 
-struct StateHashes: Hashable, Sendable {
+package struct StateHashes: Hashable, Sendable {
     private struct Answer: Decodable {
         var applied: UInt64
         var hash: String
@@ -13,9 +13,11 @@ struct StateHashes: Hashable, Sendable {
     private var nodes = 0
 
     /// By node, then by group: `<applied index>:<hash>`.
-    private(set) var byNode: [String: [String: String]] = [:]
+    package private(set) var byNode: [String: [String: String]] = [:]
 
-    static func ask(_ cluster: EmbeddedCluster) -> StateHashes {
+    package init() {}
+
+    package static func ask(_ cluster: EmbeddedCluster) -> StateHashes {
         var hashes = StateHashes()
         hashes.nodes = cluster.nodes.count
         let metrics = cluster.nodes.first?.probe.get("/metrics", seconds: 2).map { String(decoding: $0, as: UTF8.self) }
@@ -34,15 +36,15 @@ struct StateHashes: Hashable, Sendable {
     }
 
     /// Whether at least one node returned a hash.
-    var isKnown: Bool { !byNode.isEmpty }
+    package var isKnown: Bool { !byNode.isEmpty }
 
     /// Every node gave a hash of every group, and they are equal.
-    var agree: Bool {
+    package var agree: Bool {
         guard let first = byNode.first?.value, !groups.isEmpty, first.count == groups.count else { return false }
         return byNode.count == nodes && byNode.values.allSatisfy { $0 == first }
     }
 
-    var summary: String {
+    package var summary: String {
         guard isKnown else { return "no node gave one" }
         let states = byNode.keys.sorted().map { name in
             "\(name) "

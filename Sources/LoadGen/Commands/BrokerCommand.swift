@@ -1,5 +1,7 @@
-// `LoadGen broker` and `LoadGen groups`: the rows about topics and consumer groups alone, for comparing two builds.
 import ArgumentParser
+// `LoadGen broker` and `LoadGen groups`: the rows about topics and consumer groups alone, for comparing two builds.
+import LabScenarios
+import LoadCore
 
 struct BrokerCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,8 @@
-// The command lines of the runs that ask what a cluster costs: with many partitions, and over a long time.
 import ArgumentParser
 import LabKit
+// The command lines of the runs that ask what a cluster costs: with many partitions, and over a long time.
+import LabScenarios
+import LoadCore
 
 struct PartitionsCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(

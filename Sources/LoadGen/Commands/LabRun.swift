@@ -1,8 +1,11 @@
-// Runs a lab command: prepares the target, runs the suite, prints and stores the results, and returns the exit status.
 import Base
 import Foundation
 import Glibc
+import LabCluster
 import LabKit
+// Runs a lab command: prepares the target, runs the suite, prints and stores the results, and returns the exit status.
+import LabScenarios
+import LoadCore
 
 enum LabRun {
     /// A lab command and its equivalent command line.

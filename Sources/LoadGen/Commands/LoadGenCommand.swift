@@ -1,6 +1,11 @@
-// The command line of LoadGen. Without arguments it runs the main suite against a cluster of its own.
 import ArgumentParser
+import LabCluster
+// The command line of LoadGen. Without arguments it runs the main suite against a cluster of its own.
+import LabComparison
 import LabKit
+import LabScenarios
+import LoadCore
+import StorageLab
 
 struct LoadGenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,8 +1,9 @@
-// `LoadGen merge`: runs of several generators, on one machine or on many, as one run.
 import ArgumentParser
 import Base
 import Foundation
 import LabKit
+// `LoadGen merge`: runs of several generators, on one machine or on many, as one run.
+import LoadCore
 
 struct MergeCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -64,7 +65,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
     private func read(_ run: String) throws(LoadGenError) -> RunReport {
         var isFolder: ObjCBool = false
         guard FileManager.default.fileExists(atPath: run, isDirectory: &isFolder), !isFolder.boolValue else {
-            return try StoredRuns.read(StoredRuns.path(run, results: results))
+            return try StoredRun.read(StoredRun.path(run, results: results))
         }
         let text = String(decoding: FileManager.default.contents(atPath: run) ?? Data(), as: UTF8.self)
         do {

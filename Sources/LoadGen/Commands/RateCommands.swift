@@ -1,5 +1,7 @@
-// `LoadGen search` and `LoadGen sweep`: the commands that offer load at one rate after another.
 import ArgumentParser
+// `LoadGen search` and `LoadGen sweep`: the commands that offer load at one rate after another.
+import LabScenarios
+import LoadCore
 
 struct SearchCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(

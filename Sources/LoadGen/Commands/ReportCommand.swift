@@ -1,8 +1,10 @@
-// `LoadGen report`: regenerates the pages and files of stored runs, shows two runs side by side, or lists all runs. It
-// measures nothing and changes no result.
 import ArgumentParser
 import Foundation
+// `LoadGen report`: regenerates the pages and files of stored runs, shows two runs side by side, or lists all runs. It
+// measures nothing and changes no result.
+import LabComparison
 import LabKit
+import LoadCore
 
 struct ReportCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -43,8 +45,8 @@ struct ReportCommand: ParsableCommand, DirectCommand {
             var paths: [String] = []
             var reports: [RunReport] = []
             for run in runs {
-                let file = StoredRuns.path(run, results: results)
-                let report = try StoredRuns.read(file)
+                let file = StoredRun.path(run, results: results)
+                let report = try StoredRun.read(file)
                 reports.append(report)
                 if runs.count == 1 { paths += try Self.write(report, from: file) }
                 if svg { paths += try Self.figures(report, from: file) }
@@ -121,7 +123,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
             let run = folder + "/" + name
             let hasPage = FileManager.default.fileExists(atPath: run + "/report.html")
             if hasPage, known.contains(name) { continue }
-            guard let report = try? StoredRuns.read(run) else {
+            guard let report = try? StoredRun.read(run) else {
                 StandardError.write("left out, as its run.json can't be read: \(run)\n")
                 continue
             }

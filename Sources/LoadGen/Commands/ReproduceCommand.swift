@@ -1,8 +1,10 @@
-// `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
 import ArgumentParser
 import Foundation
 import Glibc
+// `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
+import LabComparison
 import LabKit
+import LoadCore
 
 struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -20,7 +22,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     var results = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        let report = try StoredRuns.read(StoredRuns.path(stored, results: results))
+        let report = try StoredRun.read(StoredRun.path(stored, results: results))
         let executable = try ComparisonStage.executable()
         let checkout = PackageCheckout.containing(executable: executable)?.folder
         let here = RunEnvironment.capture(dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)

@@ -1,5 +1,7 @@
-// `LoadGen run`: one workload, chosen by its options.
 import ArgumentParser
+// `LoadGen run`: one workload, chosen by its options.
+import LabScenarios
+import LoadCore
 
 struct RunCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(

@@ -2,7 +2,11 @@ import ArgumentParser
 // `LoadGen suite`: main and quick are one run. The others are several command lines of LoadGen, so each part can be
 // repeated by itself; each has a run and a report of its own.
 import CommandOptions
+import LabCluster
 import LabKit
+import LabScenarios
+import LoadCore
+import StorageLab
 
 struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,8 @@
-// `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
 import ArgumentParser
 import Foundation
 import LabKit
+// `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
+import LoadCore
 
 struct VerifyCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -22,8 +23,8 @@ struct VerifyCommand: ParsableCommand, DirectCommand {
     var strict = false
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        let file = StoredRuns.path(run, results: results)
-        let report = try StoredRuns.read(file)
+        let file = StoredRun.path(run, results: results)
+        let report = try StoredRun.read(file)
         let url = URL(fileURLWithPath: file)
         let isRun = url.lastPathComponent == "run.json"
         let audit = RunAudit.checks(report, folder: isRun ? url.deletingLastPathComponent().path : nil)

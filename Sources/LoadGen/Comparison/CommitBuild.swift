@@ -1,7 +1,8 @@
-// A release build of another commit, in a git worktree of its own below the data folder. Both stay for the next
-// comparison; `git worktree remove` takes one away.
 import Foundation
 import LabKit
+// A release build of another commit, in a git worktree of its own below the data folder. Both stay for the next
+// comparison; `git worktree remove` takes one away.
+import LoadCore
 
 struct CommitBuild {
     /// The revision as the user wrote it plus the short hash, or only the hash if the user gave one.

@@ -1,7 +1,8 @@
+import Foundation
+package import LabKit
 // The forest plot of a comparison: each row's ratio on one logarithmic axis, as part of a page and as a figure of its
 // own.
-import Foundation
-import LabKit
+package import LoadCore
 
 /// The logarithmic axis that all rows of a forest plot share.
 struct RatioAxis {
@@ -63,14 +64,14 @@ struct RatioAxis {
 }
 
 /// A comparison as one figure for a README: a line for each row.
-enum ComparisonFigure {
+package enum ComparisonFigure {
     private static let nameWidth = 430.0
     private static let ratioWidth = 60.0
 
     /// The rows that `list` names, in its order.
     /// - Parameter list: names separated by semicolons. A whole name chooses only that row, so `put` can be drawn
     ///   without `put p99`. Any other text chooses all rows whose name contains it.
-    static func choose(_ list: String, among rows: [ComparisonRow]) throws(LoadGenError) -> [ComparisonRow] {
+    package static func choose(_ list: String, among rows: [ComparisonRow]) throws(LoadGenError) -> [ComparisonRow] {
         let names = list.split(separator: ";").map { $0.trimmingCharacters(in: .whitespacesAndNewlines) }
         var chosen: [ComparisonRow] = []
         for name in names where !name.isEmpty {
@@ -85,7 +86,7 @@ enum ComparisonFigure {
         return chosen
     }
 
-    static func drawing(_ result: ComparisonReport) -> Drawing {
+    package static func drawing(_ result: ComparisonReport) -> Drawing {
         let axis = RatioAxis(result.rows)
         let width = nameWidth + RatioAxis.width + ratioWidth
         var drawing = Drawing(

@@ -3,8 +3,8 @@
 import Foundation
 import LabKit
 
-enum ComparisonPage {
-    static func render(_ result: ComparisonReport) -> String {
+package enum ComparisonPage {
+    package static func render(_ result: ComparisonReport) -> String {
         let title = "Compared: \(result.kind.rawValue)"
         var text = "<h1>\(Page.escaped(title))</h1>\n<p class=\"summary\">\(Page.escaped(result.summary))</p>\n"
         text += "<p>\(Page.escaped(ComparisonText.surroundings(result)))</p>\n"

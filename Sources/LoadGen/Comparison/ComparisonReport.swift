@@ -1,9 +1,10 @@
+package import Foundation
+package import LabKit
 // A comparison's result, as stored in result.json. All other outputs derive from it. It keeps every sample, so that
 // readers can apply their own statistics.
-import Foundation
-import LabKit
+package import LoadCore
 
-struct ComparisonRow: Codable, Hashable, Sendable {
+package struct ComparisonRow: Codable, Hashable, Sendable {
     /// In the order of the blocks, in the row's quantity; `again` is the baseline's second run in the same blocks.
     struct Samples: Codable, Hashable, Sendable {
         var baseline: [Double] = []
@@ -28,10 +29,10 @@ struct ComparisonRow: Codable, Hashable, Sendable {
     var detectable: Double?
     /// Corrected for all rows (Holm).
     var pValue: Double?
-    var verdict: Verdict
+    package var verdict: Verdict
     var samples: Samples
 
-    mutating func accept(_ judged: PairedComparison) {
+    package mutating func accept(_ judged: PairedComparison) {
         ratio = judged.ratio.value
         low = judged.ratio.low
         high = judged.ratio.high
@@ -42,7 +43,7 @@ struct ComparisonRow: Codable, Hashable, Sendable {
     }
 
     /// The verdict in the words of the quantity.
-    var word: String {
+    package var word: String {
         switch verdict {
         case .better: quantity.isSpeed ? "faster" : "less"
         case .worse: quantity.isSpeed ? "slower" : "more"
@@ -53,32 +54,32 @@ struct ComparisonRow: Codable, Hashable, Sendable {
     }
 }
 
-struct ComparisonReport: Codable, Sendable {
+package struct ComparisonReport: Codable, Sendable {
     static let schemaName = "strata.compare/2"
 
     var schema = ComparisonReport.schemaName
     var id: String
-    var kind: ComparisonKind
-    var state = RunReport.State.complete
-    var started: String
-    var seconds = 0.0
-    var environment: RunEnvironment
+    package var kind: ComparisonKind
+    package var state = RunReport.State.complete
+    package var started: String
+    package var seconds = 0.0
+    package var environment: RunEnvironment
     /// False for stored runs, where changes in the machine's state also show up as differences.
     var isInterleaved = true
     /// The requested number of blocks. A row may have fewer samples.
     var blocks: Int
-    var seed: UInt64
-    var quick: Bool
+    package var seed: UInt64
+    package var quick: Bool
     var confidence = 0.95
     var leastEffect = PairedComparison.leastEffect
     /// The greatest part of a block's processor time that the hypervisor gave to others.
     var steal = 0.0
     var notes: [String] = []
     var failures: [String] = []
-    var rows: [ComparisonRow] = []
+    package var rows: [ComparisonRow] = []
 
     /// One sentence for all rows.
-    var summary: String {
+    package var summary: String {
         func count(_ verdict: Verdict, _ word: String) -> String? {
             let count = rows.count { $0.verdict == verdict }
             return count > 0 ? "\(count) \(word)" : nil
@@ -94,7 +95,7 @@ struct ComparisonReport: Codable, Sendable {
     }
 
     /// Decodes the output of `encoded()`; nil for any other data.
-    static func decoded(_ json: Data) -> ComparisonReport? {
+    package static func decoded(_ json: Data) -> ComparisonReport? {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         let report = try? decoder.decode(ComparisonReport.self, from: json)
@@ -105,7 +106,7 @@ struct ComparisonReport: Codable, Sendable {
 
     /// Writes all forms of the result, each whole or not at all.
     /// - Returns: the folder.
-    func write(results: String) throws(LoadGenError) -> String {
+    package func write(results: String) throws(LoadGenError) -> String {
         let isPeers = kind == .peers
         let folder = "\(results)/\(isPeers ? "peers" : "compare")/\(id)"
         let names =

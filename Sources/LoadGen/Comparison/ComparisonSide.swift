@@ -1,7 +1,8 @@
 // The sides of a comparison: one build with different option values, or two builds.
+import LoadCore
 
 /// An option whose values can be compared. The raw value is its name on the command line.
-enum ComparedOption: String, CaseIterable, Codable, Sendable {
+package enum ComparedOption: String, CaseIterable, Codable, Sendable {
     case io, allocator, engine, transport, security
 
     /// The value that is used when this option is not being compared.
@@ -16,22 +17,22 @@ enum ComparedOption: String, CaseIterable, Codable, Sendable {
     }
 }
 
-struct ComparisonSide: Hashable, Sendable {
-    var name: String
+package struct ComparisonSide: Hashable, Sendable {
+    package var name: String
     /// Its LoadGen, with a Server in the same folder.
-    var executable: String
+    package var executable: String
     /// The options that this side sets explicitly.
     var changed: [ComparedOption: String] = [:]
 
-    func position(_ of: ComparedOption) -> String { changed[of] ?? of.standard }
+    package func position(_ of: ComparedOption) -> String { changed[of] ?? of.standard }
 }
 
 /// The subject of a comparison. `peers` has its own command; `LoadGen compare` runs all others.
-enum ComparisonKind: String, CaseIterable, Codable, Sendable {
+package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     case backends, allocators, engines, transports, security, matrix, commits, runs, aa, peers
 
     /// The options that differ between the sides. Measurements that depend on none of them are skipped.
-    var runtimeOptions: Set<ComparedOption> {
+    package var runtimeOptions: Set<ComparedOption> {
         switch self {
         case .backends: [.io]
         case .allocators: [.allocator]
@@ -45,7 +46,7 @@ enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     }
 
     /// The sides of a comparison of option values, the baseline first. `aa` has two identical sides.
-    func sides(executable: String) -> [ComparisonSide] {
+    package func sides(executable: String) -> [ComparisonSide] {
         func positions(_ of: ComparedOption, _ words: [String]) -> [ComparisonSide] {
             words.map { ComparisonSide(name: $0, executable: executable, changed: [of: $0]) }
         }

@@ -1,11 +1,12 @@
-// Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
 import Base
 import Foundation
 import LabKit
+// Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
+package import LoadCore
 
-enum ComparisonStage {
+package enum ComparisonStage {
     /// Must be called on the main thread, which starts the measurements.
-    static func run(_ command: CompareCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
+    package static func run(_ command: CompareCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try command.check()
         let seed = command.options.anySeed
         if command.kind == .runs {
@@ -78,7 +79,7 @@ enum ComparisonStage {
         return sides
     }
 
-    static func executable() throws(LoadGenError) -> String {
+    package static func executable() throws(LoadGenError) -> String {
         do {
             return try PackageCheckout.runningExecutable()
         } catch {
@@ -99,7 +100,7 @@ enum ComparisonStage {
     }
 
     /// Prints and writes the result. Throws if `aa` found a difference, because the method is then unreliable.
-    static func finish(_ result: ComparisonReport, results: String) throws(LoadGenError) -> ExitStatus {
+    package static func finish(_ result: ComparisonReport, results: String) throws(LoadGenError) -> ExitStatus {
         StandardOutput.write(ComparisonText.markdown(result))
         StandardError.write("written: \(try result.write(results: results))\n")
         if result.state == .aborted { return .interrupted }

@@ -2,7 +2,7 @@
 
 extension Measurement {
     /// Returns the measurements that the compared options can affect.
-    static func all(for kind: ComparisonKind) -> [Measurement] {
+    package static func all(for kind: ComparisonKind) -> [Measurement] {
         if kind == .security {
             let scenarios = ["ingest", "kv_write", "kv_read", failover]
             return [Measurement(name: "server,", work: .server(options: ["--headline-only"], scenarios: scenarios))]

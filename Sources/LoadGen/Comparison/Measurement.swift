@@ -1,11 +1,13 @@
+import Foundation
 // A measurement is one run of LoadGen in its own process and gives one or more figures. Server measurements start three
 // fresh servers. A run fails if it did not use the requested options, so a fallback to POSIX is never reported as
 // io_uring.
-import Foundation
+import LabCluster
 import LabKit
+package import LoadCore
 
 /// What a figure counts.
-enum Quantity: String, Codable, Sendable {
+package enum Quantity: String, Codable, Sendable {
     case rate = "ops/s"
     case latency = "ms"
     case memory = "MiB"
@@ -20,18 +22,18 @@ enum Quantity: String, Codable, Sendable {
 }
 
 /// The duration and size of each measurement.
-struct MeasurementSize: Hashable, Sendable {
+package struct MeasurementSize: Hashable, Sendable {
     var diskSeconds = 2.0
     var serverSeconds = 3.0
     var fileBytes = 512 << 20
     /// Scales the number of keys in each store.
     var keyShare = 1.0
 
-    static let full = MeasurementSize()
-    static let quick = MeasurementSize(diskSeconds: 0.5, serverSeconds: 1, fileBytes: 128 << 20, keyShare: 0.25)
+    package static let full = MeasurementSize()
+    package static let quick = MeasurementSize(diskSeconds: 0.5, serverSeconds: 1, fileBytes: 128 << 20, keyShare: 0.25)
 }
 
-struct Measurement: Sendable {
+package struct Measurement: Sendable {
     enum Work: Sendable {
         /// `LoadGen disk`.
         case disk([String])
@@ -42,9 +44,9 @@ struct Measurement: Sendable {
     }
 
     /// The scenario whose figure is the longest time without an acknowledged write when the leader is killed.
-    static let failover = "failover"
+    package static let failover = "failover"
 
-    let name: String
+    package let name: String
     let work: Work
 
     /// The options that can affect the figures.
@@ -57,7 +59,7 @@ struct Measurement: Sendable {
     }
 
     /// The result rows, in the order of `figures`.
-    var rows: [(name: String, quantity: Quantity)] {
+    package var rows: [(name: String, quantity: Quantity)] {
         switch work {
         case .disk: [(name, .rate)]
         case .storage(let verbs, let counted, _, _):
@@ -80,7 +82,7 @@ struct Measurement: Sendable {
     /// - Parameters:
     ///   - folder: empty, for data and results.
     ///   - seed: seeds keys and file offsets; the same for all sides of a block.
-    func arguments(_ side: ComparisonSide, _ size: MeasurementSize, folder: String, seed: UInt64) -> [String] {
+    package func arguments(_ side: ComparisonSide, _ size: MeasurementSize, folder: String, seed: UInt64) -> [String] {
         func positions(_ runtimeOptions: [ComparedOption]) -> [String] {
             runtimeOptions.map { "--\($0.rawValue)=\(side.position($0))" }
         }
@@ -106,7 +108,7 @@ struct Measurement: Sendable {
 
     /// One figure for each of `rows`, from what the run printed and wrote.
     /// - Throws: `failed` when a figure is missing or zero, or when the run used something else than it was asked to.
-    func figures(_ side: ComparisonSide, output: String, folder: String) throws(LoadGenError) -> [Double] {
+    package func figures(_ side: ComparisonSide, output: String, folder: String) throws(LoadGenError) -> [Double] {
         let figures: [Double?]
         switch work {
         case .disk:
@@ -144,7 +146,7 @@ struct Measurement: Sendable {
 
     /// Parses lines in db_bench's format: `fillseq : 1.2 micros/op 830000 ops/sec …`. The rate comes from micros/op,
     /// which has more digits. With several threads it is the rate of one thread.
-    static func rates(in output: String) -> [(name: String, rate: Double)] {
+    package static func rates(in output: String) -> [(name: String, rate: Double)] {
         output.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")
             guard words.count > 3, words[1] == ":", words[3] == "micros/op", let micros = Double(words[2]), micros > 0
@@ -163,6 +165,6 @@ struct Measurement: Sendable {
     private static func report(below folder: String) throws(LoadGenError) -> RunReport {
         let runs = (try? FileManager.default.contentsOfDirectory(atPath: folder + "/runs")) ?? []
         guard runs.count == 1 else { throw .failed("no result was written") }
-        return try StoredRuns.read(folder + "/runs/" + runs[0])
+        return try StoredRun.read(folder + "/runs/" + runs[0])
     }
 }

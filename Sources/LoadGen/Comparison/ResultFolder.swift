@@ -1,6 +1,7 @@
-// Writes the result files of comparisons and costs, each one atomically.
 import Foundation
 import LabKit
+// Writes the result files of comparisons and costs, each one atomically.
+import LoadCore
 
 enum ResultFolder {
     /// snake_case, keys sorted, so that two files can be compared line by line.

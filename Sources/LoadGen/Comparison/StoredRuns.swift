@@ -1,7 +1,8 @@
-// Compares stored runs. They were not interleaved, so a difference may come from the machine. No row gets a verdict.
 import Base
 import Foundation
 import LabKit
+// Compares stored runs. They were not interleaved, so a difference may come from the machine. No row gets a verdict.
+import LoadCore
 
 /// Two groups of stored runs.
 struct StoredRuns {
@@ -18,33 +19,13 @@ struct StoredRuns {
         func read(_ side: String) throws(LoadGenError) -> [RunReport] {
             var reports: [RunReport] = []
             for word in side.split(separator: ",").map(String.init) {
-                reports.append(try Self.read(Self.path(word, results: results)))
+                reports.append(try StoredRun.read(StoredRun.path(word, results: results)))
             }
             guard !reports.isEmpty else { throw .usage("name at least one run on each side") }
             return reports
         }
         baseline = try read(sides[0])
         other = try read(sides[1])
-    }
-
-    /// The file that holds a run.
-    /// - Parameter run: an id, a folder, or the path of a run.json.
-    static func path(_ run: String, results: String) -> String {
-        let place = FileManager.default.fileExists(atPath: run) ? run : "\(results)/runs/\(run)"
-        return place.hasSuffix(".json") ? place : place + "/run.json"
-    }
-
-    /// - Parameter path: a run.json or its folder.
-    static func read(_ path: String) throws(LoadGenError) -> RunReport {
-        let file = path.hasSuffix(".json") ? path : path + "/run.json"
-        guard let data = FileManager.default.contents(atPath: file) else {
-            throw .usage("there is no run at \(file); give the id of a run, its folder, or its run.json")
-        }
-        do {
-            return try JSONReport.decode(String(decoding: data, as: UTF8.self))
-        } catch {
-            throw .usage("\(file): \(error)")
-        }
     }
 
     /// What makes the runs less comparable, for people.

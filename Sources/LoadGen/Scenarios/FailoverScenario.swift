@@ -1,7 +1,9 @@
+import Base
 // Failover: open-loop writes to all nodes while the leader is repeatedly killed, paused or cut off. Measures the time
 // without any acknowledgement, and records the acknowledged writes for later verification.
-import Base
+import LabCluster
 import LabKit
+import LoadCore
 
 struct FailoverPlan: Sendable {
     var fault = LeaderFault.kill

@@ -1,18 +1,19 @@
-// One member of a consumer group in its own process, for tests that kill, pause and resume it. It logs its assigned
-// partitions, reads and commits to standard output. `GroupChecker` checks the logs of all members.
-import ArgumentParser
+package import ArgumentParser
 import Base
 import LabKit
+// One member of a consumer group in its own process, for tests that kill, pause and resume it. It logs its assigned
+// partitions, reads and commits to standard output. `GroupChecker` checks the logs of all members.
+package import LoadCore
 import StrataClient
 
 /// `LoadGen group-member`.
-struct GroupMemberCommand: ParsableCommand, DirectCommand {
-    static let configuration = CommandConfiguration(
+package struct GroupMemberCommand: ParsableCommand, DirectCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "group-member", abstract: "Consumes in a group and writes down what it owns, reads and commits.",
         shouldDisplay: false)
 
     @Option(help: "gRPC addresses, host:port,…")
-    var endpoints: String
+    package var endpoints: String
 
     @Option(help: "The group.")
     var group: String
@@ -26,11 +27,13 @@ struct GroupMemberCommand: ParsableCommand, DirectCommand {
     @Option(help: "Milliseconds for which it processes a record.")
     var workMs = 3
 
+    package init() {}
+
     /// How often the member logs its assignment.
     private static let claimInterval = Duration.milliseconds(5)
 
     /// Consumes until it is asked to stop.
-    func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+    package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         SignalThread.start()
         var options = ConsumerOptions()
         options.sessionTimeout = .milliseconds(sessionMs)

@@ -1,5 +1,6 @@
-// Reads the ingest topic back from its beginning and compares every batch with what was acknowledged.
 import LabKit
+// Reads the ingest topic back from its beginning and compares every batch with what was acknowledged.
+import LoadCore
 import Records
 import StrataClient
 import Synchronization

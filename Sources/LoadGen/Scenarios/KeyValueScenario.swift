@@ -1,41 +1,57 @@
+import Base
+package import LabKit
 // Key-value throughput and latency over RESP: closed loops of many clients, first writing, then reading what was
 // written.
-import Base
-import LabKit
+package import LoadCore
 
-struct KeyValuePlan: Sendable {
-    var endpoints: [SocketAddress]
+package struct KeyValuePlan: Sendable {
+    package var endpoints: [SocketAddress]
     /// Describes the endpoints in the title: `the leader`, `the followers` or `all nodes`.
     var target: String
-    var clients: Int
-    var threads: Int
-    var warmupSeconds: Double
+    package var clients: Int
+    package var threads: Int
+    package var warmupSeconds: Double
     var windowSeconds: Double
-    var seed: UInt64
+    package var seed: UInt64
+
+    package init(
+        endpoints: [SocketAddress], target: String, clients: Int, threads: Int, warmupSeconds: Double,
+        windowSeconds: Double, seed: UInt64
+    ) {
+        self.endpoints = endpoints
+        self.target = target
+        self.clients = clients
+        self.threads = threads
+        self.warmupSeconds = warmupSeconds
+        self.windowSeconds = windowSeconds
+        self.seed = seed
+    }
 
     /// Client numbers of each thread.
-    var shares: [Range<Int>] {
+    package var shares: [Range<Int>] {
         let count = max(1, min(threads, clients))
         return (0..<count).map { clients * $0 / count..<clients * ($0 + 1) / count }
     }
 
-    func loop(_ clients: Range<Int>) -> ClosedLoopPlan {
+    package func loop(_ clients: Range<Int>) -> ClosedLoopPlan {
         ClosedLoopPlan(
             endpoints: endpoints, clients: clients, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
     }
 }
 
-enum KeyValueScenario {
+package enum KeyValueScenario {
     /// Keys that the write scenario spreads its writes over.
-    static let keys: UInt32 = 200_000
+    package static let keys: UInt32 = 200_000
 
-    struct Written {
-        var result: ScenarioResult
+    package struct Written {
+        package var result: ScenarioResult
         var ledgers: [KeyValueLedger]
-        var firstError: String?
+        package var firstError: String?
     }
 
-    static func write(_ plan: KeyValuePlan, codec: KeyValueCodec, live: LiveCounters) throws(LoadGenError) -> Written {
+    package static func write(_ plan: KeyValuePlan, codec: KeyValueCodec, live: LiveCounters) throws(LoadGenError)
+        -> Written
+    {
         let shares = plan.shares
         let outcomes = try run(
             shares.enumerated().map { index, clients in
@@ -54,13 +70,13 @@ enum KeyValueScenario {
             firstError: outcomes.lazy.compactMap(\.firstError).first)
     }
 
-    struct Read {
-        var result: ScenarioResult
-        var findings: [ReadFindings]
-        var firstError: String?
+    package struct Read {
+        package var result: ScenarioResult
+        package var findings: [ReadFindings]
+        package var firstError: String?
     }
 
-    static func read(
+    package static func read(
         _ plan: KeyValuePlan, scenario: String, codec: KeyValueCodec, ledgers: [KeyValueLedger], live: LiveCounters
     ) throws(LoadGenError) -> Read {
         let readable = ledgers.filter { !$0.written.isEmpty }
@@ -102,7 +118,7 @@ enum KeyValueScenario {
     }
 
     /// Runs the clients of each thread to their end.
-    static func run<Workload: ClosedLoopWorkload>(
+    package static func run<Workload: ClosedLoopWorkload>(
         _ parts: [(plan: ClosedLoopPlan, workload: Workload)], live: LiveCounters
     ) throws(LoadGenError) -> [ClosedLoopOutcome<Workload>] {
         let results = WorkerThread.runAll(parts.count, name: "closed-loop") { index in
@@ -119,7 +135,7 @@ enum KeyValueScenario {
     }
 
     /// The row of a closed loop.
-    static func result<Workload>(
+    package static func result<Workload>(
         _ scenario: String, _ operation: String, _ title: String, _ plan: KeyValuePlan, _ codec: KeyValueCodec,
         _ outcomes: [ClosedLoopOutcome<Workload>]
     ) -> ScenarioResult {

@@ -1,19 +1,20 @@
-// The key-value workloads over RESP: write, read at random, and read everything back. Writers record acknowledgements
-// in a ledger, and readers check every byte against it.
 import Base
 import LabKit
+// The key-value workloads over RESP: write, read at random, and read everything back. Writers record acknowledgements
+// in a ledger, and readers check every byte against it.
+package import LoadCore
 
 /// Writes random keys of each client's own range, so that no two clients write the same key.
-struct KeyValueWriter: ClosedLoopWorkload {
-    let codec: KeyValueCodec
-    private(set) var ledger: KeyValueLedger
+package struct KeyValueWriter: ClosedLoopWorkload {
+    package let codec: KeyValueCodec
+    package private(set) var ledger: KeyValueLedger
     private var random: SeededRandom
     private var current: [(key: UInt32, version: UInt32)]
     private let clients: Range<Int>
     private let keysPerClient: Int
 
     /// - Parameter keys: divided evenly among `clients`.
-    init(codec: KeyValueCodec, keys: Range<UInt32>, clients: Range<Int>, seed: UInt64) {
+    package init(codec: KeyValueCodec, keys: Range<UInt32>, clients: Range<Int>, seed: UInt64) {
         precondition(keys.count >= clients.count, "each client needs at least one key of its own")
         self.codec = codec
         self.clients = clients
@@ -23,32 +24,32 @@ struct KeyValueWriter: ClosedLoopWorkload {
         keysPerClient = keys.count / clients.count
     }
 
-    var requestBytesMax: Int { KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes }
-    var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    var mustStop: Bool { ledger.isFull }
-    var isExhausted: Bool { false }
+    package var requestBytesMax: Int { KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes }
+    package var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
+    package var mustStop: Bool { ledger.isFull }
+    package var isExhausted: Bool { false }
 
-    mutating func begin(_ client: Int) {
+    package mutating func begin(_ client: Int) {
         let slot = client - clients.lowerBound
         let key = ledger.keys.lowerBound + UInt32(slot * keysPerClient + random.below(keysPerClient))
         current[slot] = (key, ledger.issue(key))
     }
 
-    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
+    package func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
         let (key, version) = current[client - clients.lowerBound]
         return RESPRequest.set(
             into: buffer, keyCount: KeyValueCodec.keyBytes, valueCount: codec.valueBytes,
             key: { codec.writeKey(key, into: $0) }, value: { codec.writeValue(key: key, version: version, into: $0) })
     }
 
-    mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
+    package mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
         guard reply.kind == .status else { return false }
         let (key, version) = current[client - clients.lowerBound]
         ledger.acknowledge(key, version: version)
         return true
     }
 
-    mutating func abandon(_ client: Int, mayBeApplied: Bool) {
+    package mutating func abandon(_ client: Int, mayBeApplied: Bool) {
         guard mayBeApplied else { return }
         let (key, version) = current[client - clients.lowerBound]
         ledger.markUnknown(key, version: version)
@@ -56,15 +57,15 @@ struct KeyValueWriter: ClosedLoopWorkload {
 }
 
 /// What reads found, compared with a ledger.
-struct ReadFindings: Sendable {
+package struct ReadFindings: Sendable {
     var checked: UInt64 = 0
     var lost: UInt64 = 0
     var corrupt: UInt64 = 0
     var unknownApplied: UInt64 = 0
-    var examples: [String] = []
+    package var examples: [String] = []
 
     /// - Parameter before: the acknowledged version when the read began. Pass it if writes run concurrently.
-    mutating func judge(
+    package mutating func judge(
         _ key: UInt32, _ reply: RESPReply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil
     ) {
         let isPresent = reply.kind == .bulk
@@ -98,15 +99,15 @@ struct ReadFindings: Sendable {
 }
 
 /// Reads random keys that were written before.
-struct KeyValueReader: ClosedLoopWorkload {
-    let codec: KeyValueCodec
-    let ledger: KeyValueLedger
-    private(set) var findings = ReadFindings()
+package struct KeyValueReader: ClosedLoopWorkload {
+    package let codec: KeyValueCodec
+    package let ledger: KeyValueLedger
+    package private(set) var findings = ReadFindings()
     private var random: SeededRandom
     private var current: [UInt32]
     private let clients: Range<Int>
 
-    init(codec: KeyValueCodec, ledger: KeyValueLedger, clients: Range<Int>, seed: UInt64) {
+    package init(codec: KeyValueCodec, ledger: KeyValueLedger, clients: Range<Int>, seed: UInt64) {
         precondition(!ledger.written.isEmpty, "reads need keys that were written")
         self.codec = codec
         self.ledger = ledger
@@ -115,27 +116,27 @@ struct KeyValueReader: ClosedLoopWorkload {
         current = Array(repeating: 0, count: clients.count)
     }
 
-    var requestBytesMax: Int { KeyValueCodec.keyBytes + RESPRequest.overheadBytes }
-    var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    var mustStop: Bool { false }
-    var isExhausted: Bool { false }
+    package var requestBytesMax: Int { KeyValueCodec.keyBytes + RESPRequest.overheadBytes }
+    package var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
+    package var mustStop: Bool { false }
+    package var isExhausted: Bool { false }
 
-    mutating func begin(_ client: Int) {
+    package mutating func begin(_ client: Int) {
         current[client - clients.lowerBound] = ledger.written[random.below(ledger.written.count)]
     }
 
-    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
+    package func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
         let key = current[client - clients.lowerBound]
         return RESPRequest.get(into: buffer, keyCount: KeyValueCodec.keyBytes) { codec.writeKey(key, into: $0) }
     }
 
-    mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
+    package mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
         guard reply.kind == .bulk || reply.kind == .null else { return false }
         findings.judge(current[client - clients.lowerBound], reply, ledger, codec)
         return true
     }
 
-    mutating func abandon(_ client: Int, mayBeApplied: Bool) {}
+    package mutating func abandon(_ client: Int, mayBeApplied: Bool) {}
 }
 
 /// Reads every touched key of several ledgers once. A read that fails is asked again until the loop's time is up.

@@ -1,18 +1,27 @@
+import Base
 // Measures many partitions on a few nodes: their idle cost, the time to elect new leaders after one node is killed, and
 // the time to accept records after all nodes restart. Runs on the main thread, which starts and stops the nodes.
-import Base
+package import LabCluster
 import LabKit
+package import LoadCore
 import StrataClient
 
-struct ManyPartitionsPlan: Sendable {
-    var endpoints: [String]
+package struct ManyPartitionsPlan: Sendable {
+    package var endpoints: [String]
     var topic: String
-    var partitions: UInt32
+    package var partitions: UInt32
     /// How long the processor time of idle nodes is measured.
-    var idleSeconds: Double
+    package var idleSeconds: Double
+
+    package init(endpoints: [String], topic: String, partitions: UInt32, idleSeconds: Double) {
+        self.endpoints = endpoints
+        self.topic = topic
+        self.partitions = partitions
+        self.idleSeconds = idleSeconds
+    }
 }
 
-struct ManyPartitionsOutcome: Sendable {
+package struct ManyPartitionsOutcome: Sendable {
     /// From the topic's creation until each partition has taken a record.
     var creationSeconds = 0.0
     /// The busiest idle node's processor use, as a fraction of a core.
@@ -24,7 +33,7 @@ struct ManyPartitionsOutcome: Sendable {
     /// From the kill until the others agree on a new leader of each group.
     var replacedSeconds = 0.0
     /// From the start of the processes until each partition has taken a record.
-    var startSeconds = 0.0
+    package var startSeconds = 0.0
 }
 
 /// What a node's metrics say of its groups.
@@ -58,7 +67,7 @@ struct GroupCounts: Hashable {
     }
 }
 
-struct ManyPartitionsScenario {
+package struct ManyPartitionsScenario {
     private let plan: ManyPartitionsPlan
     private let cluster: EmbeddedCluster
 
@@ -66,12 +75,12 @@ struct ManyPartitionsScenario {
     private static let settleSeconds = 60.0
     private static let takeoverSeconds = 20.0
 
-    init(_ plan: ManyPartitionsPlan, cluster: EmbeddedCluster) {
+    package init(_ plan: ManyPartitionsPlan, cluster: EmbeddedCluster) {
         self.plan = plan
         self.cluster = cluster
     }
 
-    func run(progress: Progress) throws(LoadGenError) -> ManyPartitionsOutcome {
+    package func run(progress: Progress) throws(LoadGenError) -> ManyPartitionsOutcome {
         var outcome = ManyPartitionsOutcome()
         progress.say("creating \(plan.partitions) partitions")
         outcome.creationSeconds = try create()
@@ -97,7 +106,7 @@ struct ManyPartitionsScenario {
 
     /// Creates the topic.
     /// - Returns: seconds until each partition had taken a record.
-    func create() throws(LoadGenError) -> Double {
+    package func create() throws(LoadGenError) -> Double {
         let plan = plan
         let created = MonotonicClock.now()
         try Blocking.run {
@@ -142,7 +151,7 @@ struct ManyPartitionsScenario {
     // MARK: nodes
 
     /// Waits until all groups are idle and leaders are balanced.
-    func waitUntilQuiet() throws(LoadGenError) {
+    package func waitUntilQuiet() throws(LoadGenError) {
         let deadline = MonotonicClock.now() + UInt64(Self.settleSeconds * 1e9)
         while MonotonicClock.now() < deadline {
             try Interruption.check()
@@ -157,7 +166,7 @@ struct ManyPartitionsScenario {
     }
 
     /// Measures each idle node's processor use, as a fraction of a core.
-    func idleShares() throws(LoadGenError) -> [Double] {
+    package func idleShares() throws(LoadGenError) -> [Double] {
         // A log is sealed after one idle second; don't measure that.
         MonotonicClock.sleep(seconds: min(2, plan.idleSeconds))
         func usage() -> [ProcessUsage?] {

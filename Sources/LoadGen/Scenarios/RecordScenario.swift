@@ -1,23 +1,37 @@
+import Base
+package import LabKit
 // Records one at a time, as an application writes them: many senders share one producer, each hands over one record,
 // waits until that record is stored, and goes on with the next. The producer adds no delay of its own; records that
 // wait for the same partition at the same moment travel together. Each record has its own receipt and fails by itself.
-import Base
-import LabKit
+package import LoadCore
 import StrataClient
 import Synchronization
 
-struct RecordPlan: Sendable {
-    var endpoints: [String]
+package struct RecordPlan: Sendable {
+    package var endpoints: [String]
     var topic: String
-    var partitions: UInt32 = 6
-    var recordBytes = 100
+    package var partitions: UInt32 = 6
+    package var recordBytes = 100
     /// Senders, each with one record under way.
     var inFlight: Int
-    var warmupSeconds: Double
+    package var warmupSeconds: Double
     var windowSeconds: Double
+
+    package init(
+        endpoints: [String], topic: String, partitions: UInt32 = 6, recordBytes: Int = 100, inFlight: Int,
+        warmupSeconds: Double, windowSeconds: Double
+    ) {
+        self.endpoints = endpoints
+        self.topic = topic
+        self.partitions = partitions
+        self.recordBytes = recordBytes
+        self.inFlight = inFlight
+        self.warmupSeconds = warmupSeconds
+        self.windowSeconds = windowSeconds
+    }
 }
 
-enum RecordScenario {
+package enum RecordScenario {
     private struct Tally {
         var service = LatencyHistogram()
         var counts = OperationCounts()
@@ -28,7 +42,7 @@ enum RecordScenario {
     private static let tallies = 8
 
     /// - Returns: the row, and the first error if there was one.
-    static func run(_ plan: RecordPlan, live: LiveCounters) async throws -> (ScenarioResult, String?) {
+    package static func run(_ plan: RecordPlan, live: LiveCounters) async throws -> (ScenarioResult, String?) {
         let tallies = (0..<Self.tallies).map { _ in TallyBox() }
         try await withStrataClient(plan.endpoints) { client in
             try await IngestScenario.createTopic(plan.topic, partitions: plan.partitions, client)

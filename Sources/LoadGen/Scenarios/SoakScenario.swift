@@ -1,9 +1,11 @@
-// A long, steady load on a topic with short retention: records are written at a fixed rate, read and removed. The
-// nodes' memory, open files and disk use must stop growing. Runs on the main thread.
 import Base
 import Foundation
 import Glibc
+// A long, steady load on a topic with short retention: records are written at a fixed rate, read and removed. The
+// nodes' memory, open files and disk use must stop growing. Runs on the main thread.
+import LabCluster
 import LabKit
+import LoadCore
 import Records
 import StrataClient
 import Synchronization
@@ -127,7 +129,7 @@ final class SoakLoad: Sendable {
 }
 
 enum SoakScenario {
-    static func run(_ plan: SoakPlan, on cluster: EmbeddedCluster, progress: Progress) throws(LoadGenError)
+    static func run(_ plan: SoakPlan, on cluster: EmbeddedCluster, progress: LoadCore.Progress) throws(LoadGenError)
         -> SoakOutcome
     {
         try Blocking.run {

@@ -1,15 +1,16 @@
-import ArgumentParser
+package import ArgumentParser
 // The command line of `LoadGen storage`: db_bench's option names, with dashes or underscores, flags also as
 // `--sync=true`. Everything is checked here, before a file is touched.
 import CommandOptions
 import Foundation
-import IOBackend
+package import IOBackend
 import LabKit
-import Memory
-import Storage
+package import LoadCore
+package import Memory
+package import Storage
 
-struct StorageCommand: ParsableCommand, DirectCommand {
-    static let configuration = CommandConfiguration(
+package struct StorageCommand: ParsableCommand, DirectCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "storage", abstract: "Measures the storage engine in this process, on the real disk.",
         discussion: """
             Verbs, run in the order given: \(StorageVerb.allCases.map(\.rawValue).joined(separator: " ")). Names, \
@@ -65,25 +66,25 @@ struct StorageCommand: ParsableCommand, DirectCommand {
     var memoryBudget: Int?
 
     @Option(help: "Seconds of mixed (default: --writes operations of each thread).")
-    var duration: Double?
+    package var duration: Double?
 
     @Option(help: "Operations per second of mixed, all threads together (default: as fast as it goes).")
-    var rate: Double?
+    package var rate: Double?
 
     @Option(help: "Compression of blocks: none, lz4 or zstd.")
     var compression = "none"
 
     @Option(help: "The disk I/O backend: posix, uring or auto.", transform: OptionValue.io)
-    var io = IOBackendKind.posix
+    package var io = IOBackendKind.posix
 
     @Option(help: "The store's allocator: arena, jemalloc or system.", transform: OptionValue.allocator)
-    var allocator = AllocatorKind.arena
+    package var allocator = AllocatorKind.arena
 
     @Option(help: "The storage engine: lsm or hashlog.", transform: OptionValue.engine)
-    var engine = StorageEngineKind.lsm
+    package var engine = StorageEngineKind.lsm
 
     @Option(help: "Seed of keys and choices.")
-    var seed: UInt64 = 1
+    package var seed: UInt64 = 1
 
     @Option(help: "Folder of the store; kept after the run (default: one of its own, removed).")
     var db: String?
@@ -101,21 +102,23 @@ struct StorageCommand: ParsableCommand, DirectCommand {
     var histogram = false
 
     @Option(help: "Folder for results.")
-    var results = "Results"
+    package var results = "Results"
 
     @Option(help: "A word to find the run by.")
-    var name: String?
+    package var name: String?
 
     @Flag(help: "Write no result files.")
-    var noWrite = false
+    package var noWrite = false
 
     @Flag(help: "Run a debug build as it is; the run is marked invalid.")
-    var debugOk = false
+    package var debugOk = false
+
+    package init() {}
 
     /// Translates db_bench's spellings: underscores become dashes, `--compression_type` becomes `--compression`, and a
     /// flag may carry `=true`, `=1`, `=false` or `=0`. Other arguments stay as they are.
     /// - Parameter arguments: the command line without the program's name, beginning with `storage`.
-    static func normalise(_ arguments: [String]) -> [String] {
+    package static func normalise(_ arguments: [String]) -> [String] {
         guard arguments.first == configuration.commandName else { return arguments }
         let flagNames: Set<String> = DeclaredCommand(Self.self).flagNames
         return arguments.compactMap { argument in
@@ -131,12 +134,12 @@ struct StorageCommand: ParsableCommand, DirectCommand {
         }
     }
 
-    func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+    package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try StorageRun.run(self, arguments: arguments)
     }
 
     /// The checked plan.
-    func plan() throws(LoadGenError) -> StoragePlan {
+    package func plan() throws(LoadGenError) -> StoragePlan {
         try Self.check("num", num, 1...StoragePlan.operationsMax)
         try Self.check("reads", reads ?? num, 1...StoragePlan.operationsMax)
         try Self.check("writes", writes ?? num, 1...StoragePlan.operationsMax)
@@ -190,7 +193,7 @@ struct StorageCommand: ParsableCommand, DirectCommand {
 }
 
 /// What a run of `LoadGen storage` does. All bounds were checked.
-struct StoragePlan: Sendable {
+package struct StoragePlan: Sendable {
     var verbs: [StorageVerb]
     /// Distinct keys, and the range of random ones.
     var keys: Int
@@ -214,23 +217,23 @@ struct StoragePlan: Sendable {
     /// Nil: the engine's default, or what follows from `cacheBytes`.
     var budgetBytes: Int?
     /// The duration of `mixed`; nil runs `writes` operations instead.
-    var seconds: Double?
+    package var seconds: Double?
     /// Operations per second of mixed; nil: no limit.
-    var rate: Double?
+    package var rate: Double?
     var compression: String
-    var io: IOBackendKind
-    var allocator: AllocatorKind
-    var engine: StorageEngineKind
-    var seed: UInt64
+    package var io: IOBackendKind
+    package var allocator: AllocatorKind
+    package var engine: StorageEngineKind
+    package var seed: UInt64
     var usesExisting: Bool
     var isSynced: Bool
     var hasLog: Bool
     var isTimed: Bool
 
-    static let operationsMax = 1 << 40
+    package static let operationsMax = 1 << 40
     static let keyBytesMax = 4096
     static let valueBytesMax = 512 << 10
     static let batchMax = 1 << 20
     static let threadsMax = 256
-    static let cacheBytesMax = 1 << 40
+    package static let cacheBytesMax = 1 << 40
 }

@@ -1,16 +1,18 @@
-// From a checked command line to report lines and result files: opens the store, runs the verbs one after the other,
-// and cleans up what it made. Report lines go to standard output as soon as a verb ends.
 import Base
 import Foundation
 import Glibc
 import IOBackend
+// From a checked command line to report lines and result files: opens the store, runs the verbs one after the other,
+// and cleans up what it made. Report lines go to standard output as soon as a verb ends.
+import LabCluster
 import LabKit
+package import LoadCore
 import Memory
 import Storage
 
-enum StorageRun {
+package enum StorageRun {
     /// Must be called on the main thread, the first time before any other thread is started.
-    static func run(_ command: StorageCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
+    package static func run(_ command: StorageCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let plan = try command.plan()
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: command.debugOk)
         SignalThread.start()

@@ -2,7 +2,7 @@
 import ArgumentParser
 
 /// One measurement, or one step between measurements.
-enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
+package enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
     case fillseq, fillrandom, overwrite, fillsync
     case readrandom, multireadrandom, readmissing, readseq, seekrandom, readwhilewriting
     case compact, flush, waitforcompaction

@@ -1,6 +1,7 @@
-// Shared by the commands that talk to a broker: endpoints, time-outs and error messages.
 import ArgumentParser
-import StrataClient
+// Shared by the commands that talk to a broker: endpoints, time-outs and error messages.
+import ServerConfig
+package import StrataClient
 
 /// The broker to talk to.
 struct BrokerOptions: ParsableArguments {
@@ -75,7 +76,7 @@ struct BrokerOptions: ParsableArguments {
 
 extension CommandError {
     /// Converts a client's error and adds advice for the user.
-    init(_ error: ClientError, endpoints: [String]) {
+    package init(_ error: ClientError, endpoints: [String]) {
         switch error.code {
         case .unavailable: self = .notServed(by: endpoints, "\(error)")
         case .unknown:

@@ -1,11 +1,13 @@
-// `Server cluster`: who the members are, and how they change. Talks to any node over HTTP and prints a table or one
-// line.
-import ArgumentParser
+package import ArgumentParser
 import Base
 import Foundation
+// `Server cluster`: who the members are, and how they change. Talks to any node over HTTP and prints a table or one
+// line.
+import FrontEndKit
+import ServerConfig
 
-struct ClusterCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct ClusterCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Shows or changes the members of a cluster.",
         subcommands: [Status.self, Add.self, Remove.self, Promote.self, Demote.self, Transfer.self],
         defaultSubcommand: Status.self)
@@ -134,4 +136,6 @@ struct ClusterCommand: AsyncParsableCommand {
                     : "\(count) transfer\(count == 1 ? "" : "s") to \(to) under way; see Server cluster status")
         }
     }
+
+    package init() {}
 }

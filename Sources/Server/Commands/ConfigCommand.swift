@@ -1,10 +1,11 @@
+package import ArgumentParser
+import Base
 // `Server config`: shows a node's effective settings and their sources, checks a configuration file, and prints the
 // reference page. It starts nothing, creates no folder, and never prints a secret.
-import ArgumentParser
-import Base
+import ServerConfig
 
-struct ConfigCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct ConfigCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Shows, checks and documents the settings of a node.",
         subcommands: [Show.self, Check.self, Reference.self])
 
@@ -55,4 +56,6 @@ struct ConfigCommand: AsyncParsableCommand {
             StandardOutput.write(ConfigurationReference.page)
         }
     }
+
+    package init() {}
 }

@@ -1,11 +1,11 @@
 // `Server consume`: prints the records of all or some partitions of a topic. It stops when interrupted, after
 // `--max-messages`, or at the end with `--exit-at-end`. A failure must never look like complete output.
-import ArgumentParser
+package import ArgumentParser
 import StrataClient
 
 /// Prints the messages of a topic.
-struct ConsumeCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct ConsumeCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "consume", abstract: "Prints the messages of a topic, one a line, and waits for more.",
         discussion: """
             Without --from-beginning, --offset or --timestamp it begins after the last message. Messages of one \
@@ -52,7 +52,9 @@ struct ConsumeCommand: AsyncParsableCommand {
 
     @OptionGroup var broker: BrokerOptions
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         guard [offset != nil, fromBeginning, timestamp != nil].count(where: { $0 }) <= 1 else {
             throw ValidationError("Give one of --from-beginning, --offset and --timestamp.")
         }
@@ -68,7 +70,7 @@ struct ConsumeCommand: AsyncParsableCommand {
         return timestamp.map { .timestamp(milliseconds: $0.milliseconds) } ?? .latest
     }
 
-    func run() async throws {
+    package func run() async throws {
         let wanted = maxMessages ?? .max
         guard wanted > 0 else { return }
         let numbers = PartitionArgument.numbers(partition)

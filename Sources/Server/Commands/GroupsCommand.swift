@@ -1,12 +1,13 @@
-// `Server groups`: shows consumer groups with their assignments and lag, and resets their offsets.
-import ArgumentParser
+package import ArgumentParser
 import Base
+// `Server groups`: shows consumer groups with their assignments and lag, and resets their offsets.
+import ServerConfig
 import StrataClient
 import Synchronization
 
 /// Lists, describes, resets and deletes consumer groups.
-struct GroupsCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct GroupsCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "groups", abstract: "Lists, describes, resets and deletes consumer groups.",
         subcommands: [List.self, Describe.self, ResetOffsets.self, Delete.self], defaultSubcommand: List.self)
 
@@ -162,6 +163,8 @@ struct GroupsCommand: AsyncParsableCommand {
             }
         }
     }
+
+    package init() {}
 }
 
 /// Caches the high watermarks of partitions, so that each topic is queried once.

@@ -1,10 +1,12 @@
-// One HTTP request of a command to a node, and its JSON answer.
 import AsyncHTTPClient
 import Foundation
+// One HTTP request of a command to a node, and its JSON answer.
+import FrontEndKit
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
+import ServerConfig
 import StrataClient
 
 struct HTTPCall {

@@ -1,13 +1,14 @@
+package import ArgumentParser
+import Glibc
 // `Server produce`: appends messages from the command line, a file or standard input, and prints the offset of each. It
 // prints `?` if the receipt has no offset. Retries are left to `Producer`.
-import ArgumentParser
-import Glibc
+import ServerConfig
 import StrataClient
 import Synchronization
 
 /// Appends messages to a topic.
-struct ProduceCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct ProduceCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "produce", abstract: "Appends messages to a topic and prints where they landed.",
         discussion: """
             Without --message and --file, each line of standard input is a message. An unknown topic is created with \
@@ -26,7 +27,7 @@ struct ProduceCommand: AsyncParsableCommand {
     var message: [String] = []
 
     @Option(parsing: .unconditional, help: "Send the messages of the command line this many times.")
-    var count: UInt64 = 1
+    package var count: UInt64 = 1
 
     @Option(help: "Send the lines of this file.")
     var file: String?
@@ -55,7 +56,9 @@ struct ProduceCommand: AsyncParsableCommand {
 
     @OptionGroup var broker: BrokerOptions
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         guard message.isEmpty || file == nil else { throw ValidationError("Give --message or --file, not both.") }
         guard count == 1 || !message.isEmpty else { throw ValidationError("--count goes with --message.") }
         guard count > 0 else { throw ValidationError("--count is at least 1.") }
@@ -65,7 +68,7 @@ struct ProduceCommand: AsyncParsableCommand {
         guard keySeparator != "" else { throw ValidationError("--key-separator needs at least one character.") }
     }
 
-    func run() async throws {
+    package func run() async throws {
         let lines = try input()
         var options = ProducerOptions()
         options.acks = acks.acknowledgement

@@ -1,7 +1,8 @@
-// The output formats of `Server consume`, and the argument types of `consume` and `produce`.
 import ArgumentParser
 import Foundation
 import NIOCore
+// The output formats of `Server consume`, and the argument types of `consume` and `produce`.
+import ServerConfig
 import StrataClient
 
 /// One record, one line.

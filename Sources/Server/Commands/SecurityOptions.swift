@@ -1,5 +1,6 @@
-// The flags with which a command reaches a secured node. None of them takes a secret: they name files.
 import ArgumentParser
+// The flags with which a command reaches a secured node. None of them takes a secret: they name files.
+import ServerConfig
 import StrataClient
 import Synchronization
 

@@ -1,12 +1,13 @@
+package import ArgumentParser
+import Base
 // `Server topics`: lists, creates and describes topics with `--list`, `--create` and `--describe`. All other operations
 // are subcommands; see TopicsCommand+Changes.swift.
-import ArgumentParser
-import Base
+import ServerConfig
 import StrataClient
 
 /// Lists, creates or describes topics.
-struct TopicsCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct TopicsCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "topics", abstract: "Lists, creates, describes and changes topics.",
         subcommands: [
             Flags.self, List.self, Describe.self, Create.self, Delete.self, DeleteRecords.self, Alter.self,
@@ -88,4 +89,6 @@ struct TopicsCommand: AsyncParsableCommand {
             + "replicas \(partition.replicas.joined(separator: ","))"
             + (partition.problem.map { "  out of service on this node: \($0)" } ?? "")
     }
+
+    package init() {}
 }

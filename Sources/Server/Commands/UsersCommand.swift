@@ -1,13 +1,15 @@
-// `Server users`: who may call the cluster, and what they may do. Talks to any node over HTTP and prints a table or one
-// line. It never takes a secret as an argument, and prints none but a new token.
 import AccessControl
-import ArgumentParser
+package import ArgumentParser
 import Base
 import Foundation
+// `Server users`: who may call the cluster, and what they may do. Talks to any node over HTTP and prints a table or one
+// line. It never takes a secret as an argument, and prints none but a new token.
+import FrontEndKit
+import ServerConfig
 import StrataClient
 
-struct UsersCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct UsersCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "users", abstract: "Shows or changes users, their tokens, and roles.",
         subcommands: [
             Bootstrap.self, List.self, Add.self, Change.self, Remove.self, Token.self, Revoke.self, Roles.self,
@@ -225,6 +227,8 @@ struct UsersCommand: AsyncParsableCommand {
             StandardOutput.write("removed role \(name)")
         }
     }
+
+    package init() {}
 }
 
 extension ClusterCommand.Options {

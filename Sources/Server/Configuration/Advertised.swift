@@ -4,9 +4,9 @@
 import Glibc
 
 /// What `--advertise` says: `node1.example`, `node1.example:9092`, `http=www.example:80,peers=10.0.0.1:7004`.
-struct Advertised: Hashable, Sendable {
+package struct Advertised: Hashable, Sendable {
     /// The listeners whose addresses are advertised.
-    enum Listener: String, CaseIterable, Sendable {
+    package enum Listener: String, CaseIterable, Sendable {
         /// For clients, and for the handshakes of peers. The default for an entry that names no listener.
         case grpc
         case http, resp
@@ -15,8 +15,8 @@ struct Advertised: Hashable, Sendable {
     }
 
     /// For listeners that no entry names.
-    var host: String?
-    private(set) var addresses: [Listener: ListenAddress] = [:]
+    package var host: String?
+    package private(set) var addresses: [Listener: ListenAddress] = [:]
 
     init() {}
 
@@ -47,7 +47,7 @@ struct Advertised: Hashable, Sendable {
     }
 
     /// Where others reach the listener that is bound at `bound`.
-    func address(of listener: Listener, bound: ListenAddress) -> ListenAddress {
+    package func address(of listener: Listener, bound: ListenAddress) -> ListenAddress {
         addresses[listener] ?? ListenAddress(host: host ?? bound.host, port: bound.port)
     }
 }

@@ -2,9 +2,9 @@
 // compares the file with this page; after a change run `Server config reference > Docs/Configuration.md`.
 import FaultyIO
 
-enum ConfigurationReference {
+package enum ConfigurationReference {
     /// The whole page in Markdown, without the last line's end.
-    static var page: String {
+    package static var page: String {
         """
         <!-- Made by `Server config reference`; change Sources/Server/Configuration/ instead. -->
         # Configuration

@@ -1,10 +1,10 @@
 // Suggests a correction for a misspelled setting, JSON field or query parameter.
 
-enum NearestName {
+package enum NearestName {
     /// Returns the known name with the fewest edits from `word`, if it is close enough for a typo. The first wins a
     /// tie. Otherwise it looks for a prefix match.
     /// - Complexity: O(n · m) for each known name.
-    static func of(_ word: String, in known: [String]) -> String? {
+    package static func of(_ word: String, in known: [String]) -> String? {
         let folded = Array(word.lowercased().utf8.prefix(128))
         let distances = known.map { (name: $0, count: distance(folded, Array($0.lowercased().utf8))) }
         guard let best = distances.min(by: { $0.count < $1.count }) else { return nil }
@@ -17,7 +17,7 @@ enum NearestName {
     }
 
     /// Returns "did you mean 'x'?", or lists all names if none is close.
-    static func hint(_ word: String, in known: [String]) -> String {
+    package static func hint(_ word: String, in known: [String]) -> String {
         if known.isEmpty { return "nothing is asked for here" }
         if let name = of(word, in: known) { return "did you mean '\(name)'?" }
         return known.count == 1 ? "there is only '\(known[0])'" : "known are " + known.joined(separator: ", ")

@@ -1,26 +1,26 @@
 // The identity of a data folder: `node/node.json`. A new folder gets a fresh incarnation. The file is rewritten when
 // the cluster forms, when its members change, and when the registry is created. A node never adopts the folder of a
 // node with another name, and never creates an identity over existing data.
-import Cluster
-import FileIO
+package import Cluster
+package import FileIO
 import Foundation
 import Raft
 import Synchronization
 
 /// The content of `node/node.json`.
-struct NodeIdentity: Codable, Hashable {
-    static let formatVersion = 2
+package struct NodeIdentity: Codable, Hashable {
+    package static let formatVersion = 2
     /// This format has neither `keepsRegistry` nor `checksum`.
     static let oldestFormatVersion = 1
 
-    struct StoredMember: Codable, Hashable {
-        var name: String
-        var incarnation: String
-        var address: String
+    package struct StoredMember: Codable, Hashable {
+        package var name: String
+        package var incarnation: String
+        package var address: String
         /// Nil for a founder, whose Raft ID is derived from its name.
-        var raftID: UInt64?
+        package var raftID: UInt64?
         /// Nil for a voter.
-        var role: String?
+        package var role: String?
 
         init(_ member: Member, role: MemberRole = .voter) {
             name = member.name
@@ -30,7 +30,7 @@ struct NodeIdentity: Codable, Hashable {
             self.role = role == .voter ? nil : role.description
         }
 
-        var member: Member {
+        package var member: Member {
             Member(
                 id: raftID.map { NodeID($0) } ?? Member.nodeID(for: name), name: name, incarnation: incarnation,
                 address: address)
@@ -41,30 +41,30 @@ struct NodeIdentity: Codable, Hashable {
         }
     }
 
-    var format = NodeIdentity.formatVersion
-    var name: String
+    package var format = NodeIdentity.formatVersion
+    package var name: String
     /// Random; a wiped or replaced folder has another one.
-    var incarnation: String
+    package var incarnation: String
     /// Nil until the cluster has formed.
-    var clusterID: String?
-    var members: [StoredMember]?
+    package var clusterID: String?
+    package var members: [StoredMember]?
     /// If nil, `members` are the founders.
-    var founders: [StoredMember]?
-    var removed: [StoredMember]?
+    package var founders: [StoredMember]?
+    package var removed: [StoredMember]?
     var membershipVersion: UInt64?
     /// `node/raft/registry` was made in this folder; nil before.
-    var keepsRegistry: Bool?
+    package var keepsRegistry: Bool?
     /// Covers all other fields, so that damage can't yield another identity. Nil if an older version wrote the file.
-    var checksum: String?
+    package var checksum: String?
 
     /// FNV-1a over the other fields, as they are written.
-    func expectedChecksum() throws -> String {
+    package func expectedChecksum() throws -> String {
         var other = self
         other.checksum = nil
         return String(fnv1a(try other.encoded()), radix: 16)
     }
 
-    func encoded() throws -> [UInt8] {
+    package func encoded() throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
         return Array(try encoder.encode(self))
@@ -79,7 +79,7 @@ struct NodeIdentity: Codable, Hashable {
         }
     }
 
-    var cluster: FormedCluster? {
+    package var cluster: FormedCluster? {
         guard let clusterID, let members else { return nil }
         return FormedCluster(
             id: clusterID, founders: (founders ?? members).map(\.member),
@@ -88,7 +88,7 @@ struct NodeIdentity: Codable, Hashable {
                 removed: (removed ?? []).map(\.member)))
     }
 
-    mutating func adopt(_ cluster: FormedCluster) {
+    package mutating func adopt(_ cluster: FormedCluster) {
         clusterID = cluster.id
         let membership = cluster.membership
         members = membership.members.map { StoredMember($0.member, role: $0.role) }
@@ -99,20 +99,20 @@ struct NodeIdentity: Codable, Hashable {
 }
 
 /// A locked data folder with its identity.
-final class DataFolder: Sendable {
+package final class DataFolder: Sendable {
     /// The free bytes required to create a folder. A half-created folder would be neither new nor usable.
     private static let newBytesMin: UInt64 = 1 << 20
 
-    let path: String
+    package let path: String
     private let stored: Mutex<NodeIdentity>
     private let fileSystem: any FileSystem
     private let lock: any DirectoryLock
 
-    var identity: NodeIdentity { stored.withLock { $0 } }
+    package var identity: NodeIdentity { stored.withLock { $0 } }
 
     /// Opens or creates a data folder.
     /// `name` is the value of `--id`. If it is nil, the stored name is used, or a new one is generated.
-    init(path: String, name: String?, fileSystem: any FileSystem) throws {
+    package init(path: String, name: String?, fileSystem: any FileSystem) throws {
         self.path = path
         self.fileSystem = fileSystem
         if (try? fileSystem.exists(path)) == false,
@@ -189,13 +189,13 @@ final class DataFolder: Sendable {
 
     /// Returns the number of voters in the stored membership; 1 if the folder belongs to no cluster.
     /// - Throws: `ServerError` if the identity is missing or damaged, because only it proves that a node is alone.
-    static func storedVoters(in path: String, fileSystem: any FileSystem) throws -> Int {
+    package static func storedVoters(in path: String, fileSystem: any FileSystem) throws -> Int {
         try storedIdentity(in: path, fileSystem).cluster?.membership.voters.count ?? 1
     }
 
     /// Reports a missing or damaged identity file, or a missing registry, in one sentence. Returns nothing for a folder
     /// without `node/raft`.
-    static func doubts(in path: String, fileSystem: any FileSystem) throws -> [String] {
+    package static func doubts(in path: String, fileSystem: any FileSystem) throws -> [String] {
         guard try fileSystem.exists(path + "/node/raft") else { return [] }
         let identity: NodeIdentity
         do {
@@ -226,7 +226,7 @@ final class DataFolder: Sendable {
     }
 
     /// Records that the registry of groups has been created.
-    func noteRegistry() throws {
+    package func noteRegistry() throws {
         try stored.withLock { stored in
             guard stored.keepsRegistry != true else { return }
             var identity = stored
@@ -237,7 +237,7 @@ final class DataFolder: Sendable {
     }
 
     /// Stores the cluster's identity and members, unless newer members are stored already.
-    func adopt(_ cluster: FormedCluster) throws {
+    package func adopt(_ cluster: FormedCluster) throws {
         try stored.withLock { stored in
             if stored.clusterID == cluster.id, stored.membershipVersion ?? 0 > cluster.membership.version { return }
             var identity = stored
@@ -249,7 +249,7 @@ final class DataFolder: Sendable {
 
     /// Returns this node as a cluster member. Set `isJoining` if the node joins an existing cluster; it is ignored once
     /// the stored membership contains the node.
-    func member(address: String, isJoining: Bool) -> Member {
+    package func member(address: String, isJoining: Bool) -> Member {
         let identity = identity
         if let known = identity.cluster?.members.first(where: { $0.incarnation == identity.incarnation }) {
             return Member(id: known.id, name: known.name, incarnation: known.incarnation, address: address)
@@ -259,7 +259,7 @@ final class DataFolder: Sendable {
             : Member(name: identity.name, incarnation: identity.incarnation, address: address)
     }
 
-    func release() { lock.release() }
+    package func release() { lock.release() }
 
     private func store(_ identity: NodeIdentity) throws {
         var identity = identity

@@ -1,61 +1,61 @@
 // A node's flags, which override the environment and the configuration file. `Server` runs with them; `Server config`
 // shows and checks them. Names, defaults and help come from `Setting`.
-import ArgumentParser
+package import ArgumentParser
 import Configuration
 import Foundation
 
 /// A node's flags.
-struct NodeOptions: ParsableArguments {
+package struct NodeOptions: ParsableArguments {
     @Option(help: Setting.id.flagHelp)
-    var id: String?
+    package var id: String?
 
     @Option(help: Setting.address.flagHelp)
-    var address: String?
+    package var address: String?
 
     @Option(help: Setting.advertise.flagHelp)
     var advertise: String?
 
     @Option(help: Setting.port.flagHelp)
-    var port: Int?
+    package var port: Int?
 
     @Option(help: Setting.http.flagHelp)
-    var http: String?
+    package var http: String?
 
     @Option(help: Setting.resp.flagHelp)
-    var resp: String?
+    package var resp: String?
 
     @Option(help: Setting.peers.flagHelp)
-    var peers: String?
+    package var peers: String?
 
     @Option(name: .customLong("peer-port"), help: Setting.peerPort.flagHelp)
-    var peerPort: String?
+    package var peerPort: String?
 
     @Flag(help: Setting.join.flagHelp)
-    var join = false
+    package var join = false
 
     @Option(help: Setting.rack.flagHelp)
-    var rack: String?
+    package var rack: String?
 
-    @OptionGroup var listeners: ListenerOptions
-    @OptionGroup var access: AccessOptions
+    @OptionGroup package var listeners: ListenerOptions
+    @OptionGroup package var access: AccessOptions
 
     @Option(help: Setting.transport.flagHelp)
-    var transport: String?
+    package var transport: String?
 
     @Option(help: Setting.engine.flagHelp)
-    var engine: String?
+    package var engine: String?
 
     @Option(help: Setting.compression.flagHelp)
-    var compression: String?
+    package var compression: String?
 
     @Option(help: Setting.io.flagHelp)
-    var io: String?
+    package var io: String?
 
     @Option(help: Setting.allocator.flagHelp)
-    var allocator: String?
+    package var allocator: String?
 
     @Option(help: Setting.leases.flagHelp)
-    var leases: String?
+    package var leases: String?
 
     @Option(name: .customLong("stall-limit"), help: Setting.stallLimit.flagHelp)
     var stallLimit: String?
@@ -73,37 +73,39 @@ struct NodeOptions: ParsableArguments {
     var snapshotRate: String?
 
     @Option(name: .customLong("feature-level"), help: Setting.featureLevel.flagHelp)
-    var featureLevel: String?
+    package var featureLevel: String?
 
     @Option(help: Setting.fault.flagHelp)
-    var fault: String?
+    package var fault: String?
 
     @Option(help: Setting.data.flagHelp)
-    var data: String?
+    package var data: String?
 
     @Option(name: .customLong("log-level"), help: Setting.logLevel.flagHelp)
-    var logLevel: String?
+    package var logLevel: String?
 
     @Option(name: .customLong("log-format"), help: Setting.logFormat.flagHelp)
-    var logFormat: String?
+    package var logFormat: String?
 
     @Option(help: Setting.consoleReports.flagHelp)
-    var consoleReports: String?
+    package var consoleReports: String?
 
     @Option(name: .customLong("trace-file"), help: Setting.traceFile.flagHelp)
-    var traceFile: String?
+    package var traceFile: String?
 
     @Option(name: .customLong("trace-sampling"), help: Setting.traceSampling.flagHelp)
-    var traceSampling: String?
+    package var traceSampling: String?
 
     @Option(
         help: ArgumentHelp(
             "A file with settings, YAML when its name ends with .yaml or .yml, else JSON; flags and environment "
                 + "variables go before it. (default: the variable \(Setting.fileVariable))"))
-    var config: String?
+    package var config: String?
+
+    package init() {}
 
     /// Returns the values of the flags and the environment, and the path of the configuration file.
-    func sources(environment: [String: String] = ProcessInfo.processInfo.environment) throws -> SettingSources {
+    package func sources(environment: [String: String] = ProcessInfo.processInfo.environment) throws -> SettingSources {
         SettingSources(
             flags: try flags(), environment: try SettingValues(environment: environment),
             file: config ?? environment[Setting.fileVariable])
@@ -143,14 +145,14 @@ extension Setting {
 
 /// The sources of a node's settings. Flags override the environment, which overrides the file. Every value is
 /// validated, even an overridden one.
-struct SettingSources: Sendable {
-    var flags: SettingValues
+package struct SettingSources: Sendable {
+    package var flags: SettingValues
     var environment: SettingValues
     /// The path of the configuration file.
-    var file: String?
+    package var file: String?
 
     /// Reads the file and merges the sources.
-    func effective() throws(ServerError) -> EffectiveSettings {
+    package func effective() throws(ServerError) -> EffectiveSettings {
         var sources = [flags, environment]
         if let file { sources.append(try SettingValues(file: file)) }
         return EffectiveSettings(sources)
@@ -158,14 +160,14 @@ struct SettingSources: Sendable {
 }
 
 /// The value of each setting, and where it comes from.
-struct EffectiveSettings: Sendable {
+package struct EffectiveSettings: Sendable {
     private let sources: [SettingValues]
 
     /// - Parameter sources: in order of precedence, highest first.
-    init(_ sources: [SettingValues]) { self.sources = sources }
+    package init(_ sources: [SettingValues]) { self.sources = sources }
 
     /// Returns the effective value and its source; nil if the default applies.
-    func given(_ setting: Setting) -> (text: String, source: String)? {
+    package func given(_ setting: Setting) -> (text: String, source: String)? {
         for source in sources {
             if let text = source.texts[setting] { return (text, source.source) }
         }
@@ -173,7 +175,7 @@ struct EffectiveSettings: Sendable {
     }
 
     /// - Throws: ``ServerError`` or ``CommandError`` when the values don't fit together.
-    func configuration() throws -> ServerConfiguration {
+    package func configuration() throws -> ServerConfiguration {
         try ServerConfiguration(config: ConfigReader(providers: sources.map(\.provider)))
     }
 }

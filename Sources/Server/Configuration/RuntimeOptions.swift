@@ -1,23 +1,23 @@
 // The values of this node's options, named as in metrics, logs and results. A measurement is meaningless without them.
-import IOBackend
-import Memory
-import Storage
+package import IOBackend
+package import Memory
+package import Storage
 
-struct RuntimeOptions: Sendable {
+package struct RuntimeOptions: Sendable {
     /// The disk I/O backend.
-    var io = IOBackendKind.posix
-    var allocator = AllocatorKind.arena
-    var engine = StorageEngineKind.lsm
+    package var io = IOBackendKind.posix
+    package var allocator = AllocatorKind.arena
+    package var engine = StorageEngineKind.lsm
     /// How peers talk.
-    var transport = PeerTransportKind.tcp
+    package var transport = PeerTransportKind.tcp
     /// The injected disk faults, if any.
-    var fault: String?
+    package var fault: String?
     /// Leases for `consistency=lease`. The operator must give all nodes of a cluster the same value.
-    var leases = LeaseMode.off
+    package var leases = LeaseMode.off
     /// The durability guarantee of an acknowledged write.
     var durability = "quorum-fsync"
 
-    var labels: [(name: String, value: String)] {
+    package var labels: [(name: String, value: String)] {
         [
             ("backend", io.rawValue), ("allocator", allocator.rawValue), ("engine", engine.rawValue),
             ("transport", transport.rawValue),
@@ -28,12 +28,12 @@ struct RuntimeOptions: Sendable {
 
 /// Whether members promise their leader not to vote for another node during a lease, so that the leader can serve reads
 /// locally. Delays failover by up to the lease's duration.
-enum LeaseMode: String, Sendable, CaseIterable {
+package enum LeaseMode: String, Sendable, CaseIterable {
     case off, on
 }
 
 /// How peers talk once they have shaken hands.
-enum PeerTransportKind: String, Sendable, CaseIterable {
+package enum PeerTransportKind: String, Sendable, CaseIterable {
     /// Client-streaming gRPC calls.
     case grpc
     /// Length-prefixed frames over TCP connections.

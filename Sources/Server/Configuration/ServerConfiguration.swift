@@ -1,60 +1,60 @@
 // A node's configuration, merged from the command line, the environment and the configuration file, in that order of
 // precedence.
-import Cluster
+package import Cluster
 import Configuration
-import FaultyIO
+package import FaultyIO
 import Foundation
 import IOBackend
-import Logging
+package import Logging
 import Memory
-import Storage
+package import Storage
 
 /// The settings of one node. See `Setting` and Docs/Configuration.md for allowed values and defaults.
-struct ServerConfiguration: Sendable {
-    var id: String?
+package struct ServerConfiguration: Sendable {
+    package var id: String?
     /// gRPC, for clients and for peers.
-    var address: ListenAddress
+    package var address: ListenAddress
     /// Where peers and clients reach the listeners; see ``settleAddresses(isMember:)``.
-    var advertised: Advertised
-    var http: ListenAddress?
-    var resp: ListenAddress?
-    var peers: [ListenAddress]
+    package var advertised: Advertised
+    package var http: ListenAddress?
+    package var resp: ListenAddress?
+    package var peers: [ListenAddress]
     /// The peers that were given as `id=host:port`. For peer connections, that address replaces the advertised one.
-    var peerNames: [String: ListenAddress]
+    package var peerNames: [String: ListenAddress]
     /// The port of the framed TCP transport; 0 lets the kernel choose.
-    var peerPort: Int
+    package var peerPort: Int
     /// Wait to be added to the cluster of `peers`.
-    var isJoining: Bool
+    package var isJoining: Bool
     /// The node's rack or zone, if it has one.
-    var rack: String?
+    package var rack: String?
     /// Nil without TLS.
-    var tls: TLSSettings?
+    package var tls: TLSSettings?
     /// See ``checkExposure()``.
-    var allowsInsecureListen = false
-    var connectionLimits = ConnectionLimits()
-    var access = AccessSettings()
-    var runtimeOptions = RuntimeOptions()
+    package var allowsInsecureListen = false
+    package var connectionLimits = ConnectionLimits()
+    package var access = AccessSettings()
+    package var runtimeOptions = RuntimeOptions()
     /// The compression of new files of the lsm engine.
-    var compression = BlockCompression.none
+    package var compression = BlockCompression.none
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
-    var partitionsMax: Int?
+    package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
-    let storageStallLimit = AdjustableLimit(500_000_000)
-    var timing = PeerTiming()
-    var snapshots = SnapshotSettings()
+    package let storageStallLimit = AdjustableLimit(500_000_000)
+    package var timing = PeerTiming()
+    package var snapshots = SnapshotSettings()
     /// How far this node lets the cluster's feature level rise.
-    var featureLevel = FeatureLevel.supported
+    package var featureLevel = FeatureLevel.supported
     /// Injected disk faults. The last one is the layer nearest to the node.
-    var faults: [DiskFault]
-    var data: String
-    var logLevel: Logger.Level
-    var logFormat = LogFormat.text
+    package var faults: [DiskFault]
+    package var data: String
+    package var logLevel: Logger.Level
+    package var logFormat = LogFormat.text
     /// The folder of benchmark reports that the console offers.
-    var consoleReports: String?
+    package var consoleReports: String?
     /// Nil: nothing is traced.
-    var traceFile: String?
+    package var traceFile: String?
     /// One in this many requests without a trace context starts a trace; 0 means none.
-    var traceSampling: UInt64 = 1000
+    package var traceSampling: UInt64 = 1000
 
     init(config: ConfigReader) throws {
         let config = config.scoped(to: "strata")
@@ -145,7 +145,7 @@ struct ServerConfiguration: Sendable {
 
 extension ServerConfiguration {
     /// Adopts the limits that can change while the node runs.
-    func takeLimits(of newer: ServerConfiguration) {
+    package func takeLimits(of newer: ServerConfiguration) {
         storageStallLimit.value = newer.storageStallLimit.value
         snapshots.bytesPerSecond.value = newer.snapshots.bytesPerSecond.value
     }
@@ -161,7 +161,7 @@ extension ServerConfiguration {
     ///
     /// A single node keeps the wildcard: its clients keep using the address that they connected to.
     /// - Returns: the chosen address; nil if no choice was needed.
-    mutating func settleAddresses(isMember: Bool) throws(ServerError) -> ListenAddress? {
+    package mutating func settleAddresses(isMember: Bool) throws(ServerError) -> ListenAddress? {
         guard isMember else { return nil }
         try Self.check(port: address)
         if advertised.address(of: .grpc, bound: address).isDialable { return nil }
@@ -176,7 +176,7 @@ extension ServerConfiguration {
     }
 
     /// The advertised addresses of the open listeners, for `/status`. Omits addresses that can't be dialed.
-    var toldAddresses: [(listener: String, address: String)] {
+    package var toldAddresses: [(listener: String, address: String)] {
         [(Advertised.Listener.grpc, address), (.http, http), (.resp, resp)].compactMap { listener, bound in
             guard let told = bound.map({ advertised.address(of: listener, bound: $0) }), told.isDialable else {
                 return nil
@@ -187,7 +187,7 @@ extension ServerConfiguration {
 
     /// Throws if a listener can't be bound. Runs before the node creates anything. Checks the peer port only if it is
     /// fixed and peers are configured.
-    func checkListeners() throws(CommandError) {
+    package func checkListeners() throws(CommandError) {
         try address.checkListener("gRPC", option: "--address")
         try http?.checkListener("HTTP", option: "--http")
         try resp?.checkListener("RESP", option: "--resp")

@@ -1,6 +1,6 @@
 // The settings of authentication, of the audit log, and of the rates that clients may use. None of them may hold a
 // secret: other users of the machine can read a process's arguments.
-import ArgumentParser
+package import ArgumentParser
 
 extension Setting {
     static let authMode = Setting(
@@ -11,7 +11,7 @@ extension Setting {
     static let authBootstrapFile = Setting(
         "auth", "bootstrap", "file", kind: .text, standard: "the node makes <data>/bootstrap-token",
         help: "File with the one-time token by which the first administrator is made.")
-    static let auditFile = Setting(
+    package static let auditFile = Setting(
         "audit", "file", kind: .text, standard: "<data>/audit.log; none without authentication",
         help: "Where administrative changes and refused attempts are written, as JSON lines.")
     static let limitRequests = Setting(
@@ -43,10 +43,10 @@ extension Setting {
 }
 
 /// The flags of ``Setting/ofAccess``.
-struct AccessOptions: ParsableArguments {
+package struct AccessOptions: ParsableArguments {
     @Option(help: Setting.authMode.flagHelp) var authMode: String?
     @Option(help: Setting.authBootstrapFile.flagHelp) var authBootstrapFile: String?
-    @Option(help: Setting.auditFile.flagHelp) var auditFile: String?
+    @Option(help: Setting.auditFile.flagHelp) package var auditFile: String?
     @Option(help: Setting.limitRequests.flagHelp) var limitRequests: String?
     @Option(help: Setting.limitClientRequests.flagHelp) var limitClientRequests: String?
     @Option(help: Setting.limitUserRequests.flagHelp) var limitUserRequests: String?
@@ -55,7 +55,9 @@ struct AccessOptions: ParsableArguments {
     @Option(help: Setting.limitUserBytes.flagHelp) var limitUserBytes: String?
     @Option(help: Setting.limitUserConnections.flagHelp) var limitUserConnections: String?
 
-    var given: [(Setting, String?)] {
+    package init() {}
+
+    package var given: [(Setting, String?)] {
         [
             (.authMode, authMode), (.authBootstrapFile, authBootstrapFile), (.auditFile, auditFile),
             (.limitRequests, limitRequests), (.limitClientRequests, limitClientRequests),

@@ -1,14 +1,14 @@
 // The settings that all listeners share: TLS, the limits of connections, and whether a node without security may listen
 // beyond loopback. Leaving one of them out must never open a node to the network.
-import ArgumentParser
+package import ArgumentParser
 
 extension Setting {
-    static let tlsCertificate = Setting(
+    package static let tlsCertificate = Setting(
         "tls", "certificate", kind: .text, standard: "none: no TLS",
         help: "PEM file with the node's certificate (OU=strata-node, CN=its name); read again when it changes.")
-    static let tlsKey = Setting(
+    package static let tlsKey = Setting(
         "tls", "key", kind: .text, standard: "none", help: "PEM file with the private key of the node's certificate.")
-    static let tlsAuthority = Setting(
+    package static let tlsAuthority = Setting(
         "tls", "authority", kind: .text, standard: "none",
         help: "PEM file with the authorities that sign the certificates of nodes and users.")
     static let tlsMode = Setting(
@@ -26,22 +26,24 @@ extension Setting {
         "limit", "client", "connections", kind: .number(0...10_000_000, unit: "connections"), standard: "0",
         help: "Open connections from one IP address; 0: no limit.")
 
-    static let ofListeners = [
+    package static let ofListeners = [
         tlsCertificate, tlsKey, tlsAuthority, tlsMode, insecureListen, limitConnections, limitClientConnections,
     ]
 }
 
 /// The flags of ``Setting/ofListeners``.
-struct ListenerOptions: ParsableArguments {
-    @Option(help: Setting.tlsCertificate.flagHelp) var tlsCertificate: String?
-    @Option(help: Setting.tlsKey.flagHelp) var tlsKey: String?
-    @Option(help: Setting.tlsAuthority.flagHelp) var tlsAuthority: String?
+package struct ListenerOptions: ParsableArguments {
+    @Option(help: Setting.tlsCertificate.flagHelp) package var tlsCertificate: String?
+    @Option(help: Setting.tlsKey.flagHelp) package var tlsKey: String?
+    @Option(help: Setting.tlsAuthority.flagHelp) package var tlsAuthority: String?
     @Option(help: Setting.tlsMode.flagHelp) var tlsMode: String?
     @Flag(help: Setting.insecureListen.flagHelp) var insecureListen = false
     @Option(help: Setting.limitConnections.flagHelp) var limitConnections: String?
     @Option(help: Setting.limitClientConnections.flagHelp) var limitClientConnections: String?
 
-    var given: [(Setting, String?)] {
+    package init() {}
+
+    package var given: [(Setting, String?)] {
         [
             (.tlsCertificate, tlsCertificate), (.tlsKey, tlsKey), (.tlsAuthority, tlsAuthority), (.tlsMode, tlsMode),
             (.insecureListen, insecureListen ? "true" : nil), (.limitConnections, limitConnections),

@@ -8,9 +8,9 @@ import Memory
 import Storage
 
 /// One setting of a node.
-struct Setting: Hashable, Sendable {
+package struct Setting: Hashable, Sendable {
     /// What a value must be.
-    enum Kind: Hashable, Sendable {
+    package enum Kind: Hashable, Sendable {
         case text
         /// A node's name.
         case name
@@ -27,13 +27,13 @@ struct Setting: Hashable, Sendable {
     }
 
     /// Nested names in the file, below `strata`.
-    let path: [String]
-    let kind: Kind
+    package let path: [String]
+    package let kind: Kind
     /// Describes the default.
-    let standard: String
+    package let standard: String
     /// SIGHUP changes it while the node runs.
-    let isReloadable: Bool
-    let help: String
+    package let isReloadable: Bool
+    package let help: String
 
     init(_ path: String..., kind: Kind, standard: String, isReloadable: Bool = false, help: String) {
         (self.path, self.kind, self.standard, self.help) = (path, kind, standard, help)
@@ -41,23 +41,23 @@ struct Setting: Hashable, Sendable {
     }
 
     /// Whether the value must never be shown. Derived from the name, so that nobody can forget to declare it.
-    var isSecret: Bool { ["password", "secret", "token"].contains(path.last) }
+    package var isSecret: Bool { ["password", "secret", "token"].contains(path.last) }
 
     /// `strata.peer.port`.
-    var key: String { "strata." + name }
+    package var key: String { "strata." + name }
     /// `peer.port`.
-    var name: String { path.joined(separator: ".") }
+    package var name: String { path.joined(separator: ".") }
     /// `STRATA_PEER_PORT`.
     var variable: String { "STRATA_" + path.joined(separator: "_").uppercased() }
     /// `--peer-port`.
-    var flag: String { "--" + path.joined(separator: "-") }
+    package var flag: String { "--" + path.joined(separator: "-") }
 
     /// The option `--config` from the environment; the file can't name itself.
     static let fileVariable = "STRATA_CONFIG"
 
-    static let id = Setting(
+    package static let id = Setting(
         "id", kind: .name, standard: "stored, or made up", help: "The node's name, which is stored in its data folder.")
-    static let address = Setting(
+    package static let address = Setting(
         "address", kind: .address, standard: "127.0.0.1:9092",
         help: "Where gRPC listens, for clients and peers: host:port, or :port for loopback.")
     static let advertise = Setting(
@@ -65,41 +65,41 @@ struct Setting: Hashable, Sendable {
         help:
             "Where peers and clients reach this node when that is not where it listens: host:port of gRPC, or a host; "
             + "for the other listeners add http=, resp= or peers=host:port.")
-    static let port = Setting(
+    package static let port = Setting(
         "port", kind: .number(0...65_535, unit: "port"), standard: "9092", help: "Short for --address 127.0.0.1:<port>."
     )
-    static let http = Setting(
+    package static let http = Setting(
         "http", kind: .address, standard: "127.0.0.1:8080; off with peers",
         help: "Where HTTP listens: host:port or :port.")
-    static let resp = Setting(
+    package static let resp = Setting(
         "resp", kind: .address, standard: "127.0.0.1:6379; off with peers",
         help: "Where RESP (the Redis protocol) listens: host:port or :port.")
-    static let peers = Setting(
+    package static let peers = Setting(
         "peers", kind: .peers, standard: "none: a cluster of one",
         help: "gRPC addresses of the other nodes, separated by commas; id=host:port pins that node's address."
     )
-    static let peerPort = Setting(
+    package static let peerPort = Setting(
         "peer", "port", kind: .number(0...65_535, unit: "port"), standard: "0: any free one",
         help: "The port for framed TCP from peers, which learn it in the handshake.")
-    static let join = Setting(
+    package static let join = Setting(
         "join", kind: .flag, standard: "false",
         help: "Wait to be added to the cluster that --peers belong to, instead of forming one with them.")
-    static let transport = Setting(
+    package static let transport = Setting(
         "transport", kind: .words(PeerTransportKind.self), standard: "tcp",
         help: "The transport between nodes: tcp (framed, faster) or grpc.")
-    static let engine = Setting(
+    package static let engine = Setting(
         "engine", kind: .words(StorageEngineKind.self), standard: "lsm",
         help: "The storage engine for keys: lsm or hashlog.")
-    static let compression = Setting(
+    package static let compression = Setting(
         "compression", kind: .word(BlockCompression.allCases.map(\.name)), standard: "none",
         help: "Compression of the lsm engine's files: none, lz4 (fast) or zstd (smaller); older files stay as they are."
     )
-    static let io = Setting(
+    package static let io = Setting(
         "io", kind: .words(IOBackendKind.self), standard: "posix", help: "The disk I/O backend: posix, uring or auto.")
-    static let allocator = Setting(
+    package static let allocator = Setting(
         "allocator", kind: .words(AllocatorKind.self), standard: "arena",
         help: "The store's memory allocator: arena, jemalloc or system.")
-    static let leases = Setting(
+    package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
     static let stallLimit = Setting(
@@ -120,33 +120,33 @@ struct Setting: Hashable, Sendable {
         "snapshot", "rate", kind: .number(1...UInt64(Int64.max), unit: "bytes a second"), standard: "134217728",
         isReloadable: true,
         help: "Bytes a second at which each group sends snapshots to nodes that lag too far.")
-    static let featureLevel = Setting(
+    package static let featureLevel = Setting(
         "feature", "level", kind: .number(1...UInt64(Int64.max), unit: "level"), standard: "the newest it knows",
         help: "How far this node lets the cluster's feature level rise; keep the old one while you may want to go back "
             + "to the earlier version.")
-    static let fault = Setting(
+    package static let fault = Setting(
         "fault", kind: .faults, standard: "none",
         help: "For experiments: disk faults to inject, such as power-loss (kill -9 forgets what was not synced).")
-    static let data = Setting(
+    package static let data = Setting(
         "data", kind: .text, standard: "data, or data/<id>", help: "The data folder.")
-    static let logLevel = Setting(
+    package static let logLevel = Setting(
         "log", "level", kind: .word(Logger.Level.allCases.map(\.rawValue)), standard: "info", isReloadable: true,
         help: "The lowest level that is logged: trace, debug, info, notice, warning, error or critical.")
-    static let logFormat = Setting(
+    package static let logFormat = Setting(
         "log", "format", kind: .words(LogFormat.self), standard: "text",
         help: "The log format: text, or json for programs.")
-    static let traceFile = Setting(
+    package static let traceFile = Setting(
         "trace", "file", kind: .text, standard: "none: no traces",
         help: "Where spans of requests are written, as lines of OTLP JSON.")
-    static let traceSampling = Setting(
+    package static let traceSampling = Setting(
         "trace", "sampling", kind: .number(0...UInt64(Int64.max), unit: "requests"), standard: "1000",
         help: "Traces one in this many requests that have no traceparent; 0: none.")
 
-    static let rack = Setting(
+    package static let rack = Setting(
         "rack", kind: .name, standard: "none",
         help: "The node's failure domain, such as a rack or a zone: replicas of a partition go to different ones.")
 
-    static let all: [Setting] =
+    package static let all: [Setting] =
         [
             id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, compression, io,
             allocator,
@@ -189,7 +189,7 @@ extension Setting {
     }
 
     /// What is wrong with a value, as one sentence that begins with the value; nil when it is usable.
-    func problem(with text: String) -> String? {
+    package func problem(with text: String) -> String? {
         isUsable(text) ? nil : "'\(text)' is not usable as \(flag); \(expectation) is expected"
     }
 

@@ -4,17 +4,17 @@ import Configuration
 import Foundation
 
 /// The values of one source.
-struct SettingValues: Sendable {
+package struct SettingValues: Sendable {
     /// The source's name in messages: "the environment", "the configuration file strata.json".
-    let source: String
-    private(set) var texts: [Setting: String] = [:]
+    package let source: String
+    package private(set) var texts: [Setting: String] = [:]
 
-    init(source: String) {
+    package init(source: String) {
         self.source = source
     }
 
     /// Stores a value that the caller has validated.
-    mutating func set(_ setting: Setting, _ text: String) {
+    package mutating func set(_ setting: Setting, _ text: String) {
         texts[setting] = text
     }
 
@@ -46,7 +46,7 @@ struct SettingValues: Sendable {
 extension SettingValues {
     /// Reads the variables that begin with `STRATA_`.
     /// - Throws: `ServerError` if a variable is unknown or has an invalid value.
-    init(environment: [String: String]) throws(ServerError) {
+    package init(environment: [String: String]) throws(ServerError) {
         self.init(source: "the environment")
         let known = Setting.all.map(\.variable) + [Setting.fileVariable]
         for (variable, text) in environment.sorted(by: { $0.key < $1.key })
@@ -80,11 +80,11 @@ extension SettingValues {
 
 extension SettingValues {
     /// The size limit of a configuration file.
-    static let fileBytesMax = 1024 * 1024
+    package static let fileBytesMax = 1024 * 1024
 
     /// Reads a configuration file, YAML or JSON by its name: `{"strata": {"id": "node1", "peers": [":7002", ":7003"],
     /// "peer": {"port": 7004}}}`.
-    init(file path: String) throws(ServerError) {
+    package init(file path: String) throws(ServerError) {
         let bytes: [UInt8]
         do {
             let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
@@ -102,7 +102,7 @@ extension SettingValues {
     }
 
     /// Reads the content of a configuration file.
-    init(source: String, _ bytes: [UInt8], isYAML: Bool) throws(ServerError) {
+    package init(source: String, _ bytes: [UInt8], isYAML: Bool) throws(ServerError) {
         self.init(source: source)
         let example = #"write {"strata": {"id": "node1", "address": ":7001"}}"#
         guard bytes.count <= Self.fileBytesMax else {

@@ -1,13 +1,13 @@
 // `node/starts.json`: the start counter of this data folder, and the newest known start of each other member. Members
 // use them to detect a copied folder. The counter must be on disk before a peer learns of the start, because two starts
 // with the same number look like two copies.
-import Cluster
-import FileIO
+package import Cluster
+package import FileIO
 import Foundation
 import Raft
 
-struct StartRecord: Sendable {
-    static let formatVersion = 1
+package struct StartRecord: Sendable {
+    package static let formatVersion = 1
 
     private struct Content: ChecksummedDocument {
         struct Start: Codable {
@@ -33,9 +33,9 @@ struct StartRecord: Sendable {
     }
 
     /// This start.
-    let run: NodeRun
+    package let run: NodeRun
     /// The stored starts of the other members.
-    let peers: KnownRuns
+    package let peers: KnownRuns
     private let path: String
     private let fileSystem: any FileSystem
 
@@ -43,7 +43,9 @@ struct StartRecord: Sendable {
     ///
     /// A missing or damaged counter restarts at the Unix time in seconds. The old counter began the same way and grew
     /// by one per start. So the new one is higher, unless the clock went back or starts came faster than one a second.
-    init(folder: String, fileSystem: any FileSystem, seconds: UInt64 = UInt64(max(1, Date().timeIntervalSince1970)))
+    package init(
+        folder: String, fileSystem: any FileSystem, seconds: UInt64 = UInt64(max(1, Date().timeIntervalSince1970))
+    )
         throws
     {
         path = folder + "/node/starts.json"
@@ -70,7 +72,7 @@ struct StartRecord: Sendable {
     }
 
     /// Remembers the newest starts of the other members.
-    func store(_ peers: KnownRuns) throws {
+    package func store(_ peers: KnownRuns) throws {
         let members = peers.newest.sorted { $0.key < $1.key }.map {
             Content.Start(member: $0.key.rawValue, number: $0.value.number, nonce: $0.value.nonce)
         }

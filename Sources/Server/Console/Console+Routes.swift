@@ -1,16 +1,19 @@
-// The console's paths; Docs/Console.md lists them. For members and leaders the page uses `/cluster`, as the command
-// line does. A route must never show or change more than the caller could through another front end.
 import AccessControl
 import Broker
 import Cluster
 import Foundation
+import FrontEndKit
+package import HTTPFrontEnd
 import HTTPTypes
 import Hummingbird
 import NIOCore
+// The console's paths; Docs/Console.md lists them. For members and leaders the page uses `/cluster`, as the command
+// line does. A route must never show or change more than the caller could through another front end.
+import ServerRuntime
 
 extension Console {
     /// All these routes count as `Status`, so that they stay out of the console's own request charts.
-    func addRoutes(to table: HTTPRouteTable) {
+    package func addRoutes(to table: HTTPRouteTable) {
         let (status, monitor) = (table.operations.status, HTTPAccess.permission(.read, .cluster))
         table.add("/", status, [([.get, .head], .page, { [page] _, _ in page.response })])
         table.add("/console/events", status, [([.get], monitor, streamEvents)])

@@ -1,17 +1,20 @@
-// The web console (Docs/Console.md) as a service. While a stream is open, it samples the node once a second for all
-// streams together. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
 import Broker
 import Cluster
 import FileIO
 import Foundation
+package import FrontEndKit
 import NIOCore
 import Raft
+package import ServerConfig
+// The web console (Docs/Console.md) as a service. While a stream is open, it samples the node once a second for all
+// streams together. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
+package import ServerRuntime
 import ServiceLifecycle
 import StrataNode
 import Synchronization
 
 /// Serves the page and its API. It must stop before the HTTP server, which waits for open responses.
-final class Console: Service {
+package final class Console: Service {
     static let eventInterval = Duration.seconds(1)
     /// Asking the other members for their version and lag costs a connection to each, so their answers are reused.
     static let memberReportsAgeMax = Duration.seconds(5)
@@ -30,7 +33,7 @@ final class Console: Service {
     private let diskReads = Atomic<Int>(0)
     private let disk = DispatchQueue(label: "strata-console", qos: .utility)
 
-    init(_ configuration: ServerConfiguration, gate: ServiceGate, requests: RequestMetrics) {
+    package init(_ configuration: ServerConfiguration, gate: ServiceGate, requests: RequestMetrics) {
         self.gate = gate
         self.requests = requests
         let exposure = configuration.exposure
@@ -42,7 +45,7 @@ final class Console: Service {
         isExposed = exposure.isInsecureListen
     }
 
-    func run() async {
+    package func run() async {
         let (end, streams) = (StreamEnd(), streams)
         // Cancellation is the only error.
         try? await cancelWhenGracefulShutdown {

@@ -1,19 +1,20 @@
-// The administration of topics over gRPC: it only translates. Every refusal is a status that carries the error's code.
-import Broker
+package import Broker
 import Cluster
+// The administration of topics over gRPC: it only translates. Every refusal is a status that carries the error's code.
+package import FrontEndKit
 import GRPCCore
-import StrataClient
+package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
 /// `strata.v1.Admin` over a node's topics.
-struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
+package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     let topics: any TopicAdministration
     /// Returns this node's details.
-    let node: @Sendable () -> NodeDetails
+    package let node: @Sendable () -> NodeDetails
     let pending: PendingRequests
 
-    init(
+    package init(
         topics: any TopicAdministration, node: @escaping @Sendable () -> NodeDetails,
         pending: PendingRequests = .shared
     ) {

@@ -1,15 +1,16 @@
-// Streams copies of a node's groups over gRPC. A chunk is read from disk only after the previous one was sent, so that
-// a slow reader delays only its own copy.
 import Cluster
 import Foundation
+// Streams copies of a node's groups over gRPC. A chunk is read from disk only after the previous one was sent, so that
+// a slow reader delays only its own copy.
+package import FrontEndKit
 import GRPCCore
 import Raft
-import StrataNode
+package import StrataNode
 import StrataProtocol
 import SwiftProtobuf
 
 /// `strata.v1.Backup` over a node's groups.
-struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
+package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     /// How long a copy may take to begin: the store flushes its memory to files first.
     static let beginMilliseconds: Int64 = 60_000
 
@@ -18,7 +19,7 @@ struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     /// Reads the files.
     private let reading = DispatchQueue(label: "strata-backup", qos: .utility)
 
-    init(backups: any BackupService, pending: PendingRequests = .shared) {
+    package init(backups: any BackupService, pending: PendingRequests = .shared) {
         self.backups = backups
         self.pending = pending
     }

@@ -1,21 +1,22 @@
-// The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
-// leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
 import AccessControl
 import Base
-import Broker
+package import Broker
 import Cluster
 import Foundation
+// The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
+// leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
+package import FrontEndKit
 import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
 
 /// `strata.v1.LogBroker` over a broker.
-struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
+package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
     let broker: any BrokerService
     let pending: PendingRequests
     let operations: GRPCOperations
 
-    init(
+    package init(
         broker: any BrokerService, pending: PendingRequests = .shared,
         operations: GRPCOperations = GRPCOperations()
     ) {
@@ -153,7 +154,7 @@ struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
     }
 
     /// Milliseconds since 1970.
-    static var now: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
+    package static var now: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 }
 
 extension Strata_V1_ProduceResponse {

@@ -1,28 +1,45 @@
+package import Cluster
 // The gRPC listener as a service: clients' and peers' calls on one port. Peer streams never end by themselves, so a
 // graceful stop gives running calls a moment and then closes what is left.
-import Cluster
-import GRPCCore
+package import FrontEndKit
+package import GRPCCore
 import GRPCNIOTransportHTTP2
-import Logging
+package import Logging
+package import ServerConfig
 import ServiceLifecycle
 
-struct GRPCListener: Service {
+package struct GRPCListener: Service {
     /// How long running calls may go on after a stop was asked for.
     static let gracePeriod = Duration.milliseconds(300)
 
-    let address: ListenAddress
-    let services: [any RegistrableRPCService]
+    package let address: ListenAddress
+    package let services: [any RegistrableRPCService]
     let operations: GRPCOperations
-    let connections: ConnectionMetrics
+    package let connections: ConnectionMetrics
     var gate = ConnectionGate()
-    let diagnostics: Diagnostics
+    package let diagnostics: Diagnostics
     let logger: Logger
-    var access = AccessInterceptor(authenticator: .off, rules: GRPCRules())
+    package var access = AccessInterceptor(authenticator: .off, rules: GRPCRules())
+
+    package init(
+        address: ListenAddress, services: [any RegistrableRPCService], operations: GRPCOperations,
+        connections: ConnectionMetrics, gate: ConnectionGate = ConnectionGate(), diagnostics: Diagnostics,
+        logger: Logger, access: AccessInterceptor = AccessInterceptor(authenticator: .off, rules: GRPCRules())
+    ) {
+        self.address = address
+        self.services = services
+        self.operations = operations
+        self.connections = connections
+        self.gate = gate
+        self.diagnostics = diagnostics
+        self.logger = logger
+        self.access = access
+    }
 
     /// How long to wait for calls after closing their connections. Remaining calls end with the process.
     private static let closingPeriod = Duration.seconds(2)
 
-    func run() async throws {
+    package func run() async throws {
         let open = OpenConnections()
         let server = GRPCServer(
             transport: try GRPCServerSettings.transport(

@@ -1,12 +1,13 @@
-// Maps gRPC calls to the operations of `RequestMetrics`. An interceptor counts unary calls. The services themselves
-// count stream messages, and calls that map to more than one operation.
 import Base
 import Cluster
+// Maps gRPC calls to the operations of `RequestMetrics`. An interceptor counts unary calls. The services themselves
+// count stream messages, and calls that map to more than one operation.
+package import FrontEndKit
 import GRPCCore
 import StrataProtocol
 
 /// The operations of the gRPC front end.
-struct GRPCOperations: Sendable {
+package struct GRPCOperations: Sendable {
     /// One batch, alone or in a stream, until its answer.
     let produce: OperationMetrics
     /// Until the first records are sent, or until it is known that there are none yet.
@@ -19,7 +20,7 @@ struct GRPCOperations: Sendable {
     private let calls: [MethodDescriptor: OperationMetrics]
     private let tracer: TraceFile?
 
-    init(_ metrics: RequestMetrics = RequestMetrics()) {
+    package init(_ metrics: RequestMetrics = RequestMetrics()) {
         func operation(_ api: String) -> OperationMetrics { metrics.operation(api, of: .grpc) }
         tracer = metrics.tracer
         produce = operation("Produce")

@@ -1,23 +1,24 @@
-// Consumer groups over gRPC: it only translates. Refusals are data with Kafka's numbers; a request that reaches a node
-// that does not coordinate the group is answered with the one that does. Lists show only the groups and topics for
-// which the caller has a permission.
 import AccessControl
 import Base
 import Broker
 import Cluster
 import ConsumerGroups
+// Consumer groups over gRPC: it only translates. Refusals are data with Kafka's numbers; a request that reaches a node
+// that does not coordinate the group is answered with the one that does. Lists show only the groups and topics for
+// which the caller has a permission.
+package import FrontEndKit
 import GRPCCore
-import GroupService
+package import GroupService
 import StrataProtocol
 import SwiftProtobuf
 
 /// `strata.v1.ConsumerGroups` over a node's coordinators.
-struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
+package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     let groups: any ConsumerGroupService
     let pending: PendingRequests
     let operations: GRPCOperations
 
-    init(
+    package init(
         groups: any ConsumerGroupService, pending: PendingRequests = .shared,
         operations: GRPCOperations = GRPCOperations()
     ) {

@@ -1,18 +1,24 @@
+package import Cluster
 // The standard health check of gRPC, for Kubernetes, load balancers and client libraries. It says what `/readyz` says
 // over HTTP: whether this node can serve now.
-import Cluster
-import GRPCCore
-import StrataProtocol
+import FrontEndKit
+package import GRPCCore
+package import StrataProtocol
 import SwiftProtobuf
 
 /// `grpc.health.v1.Health` for the whole server and for each of its services. They all report the node's status.
-struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
+package struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
     /// How often `watch` polls the node's status.
     private static let interval = Duration.milliseconds(250)
 
-    let node: any NodeStatusService
+    package let node: any NodeStatusService
     /// The fully qualified names of the services.
-    let services: [String]
+    package let services: [String]
+
+    package init(node: any NodeStatusService, services: [String]) {
+        self.node = node
+        self.services = services
+    }
 
     /// Returns nil for an unknown service.
     private func status(of service: String) -> Grpc_Health_V1_HealthCheckResponse.ServingStatus? {
@@ -20,7 +26,7 @@ struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
         return node.status().isHealthy ? .serving : .notServing
     }
 
-    func check(
+    package func check(
         request: Grpc_Health_V1_HealthCheckRequest, context: ServerContext
     ) async throws -> Grpc_Health_V1_HealthCheckResponse {
         guard let status = status(of: request.service) else {
@@ -33,7 +39,7 @@ struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
     }
 
     /// Streams status changes. When the node shuts down, reports NOT_SERVING and ends.
-    func watch(
+    package func watch(
         request: Grpc_Health_V1_HealthCheckRequest, response: RPCWriter<Grpc_Health_V1_HealthCheckResponse>,
         context: ServerContext
     ) async throws {

@@ -1,5 +1,6 @@
-// Sessions and increments over gRPC.
 import Cluster
+// Sessions and increments over gRPC.
+import FrontEndKit
 import GRPCCore
 import KeyValue
 import StrataProtocol

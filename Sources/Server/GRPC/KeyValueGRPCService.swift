@@ -1,18 +1,19 @@
-// The key-value store over gRPC. It only translates: a request that reaches a follower is forwarded by the store
-// itself.
 import Cluster
 import Foundation
+// The key-value store over gRPC. It only translates: a request that reaches a follower is forwarded by the store
+// itself.
+package import FrontEndKit
 import GRPCCore
-import KeyValue
+package import KeyValue
 import StrataProtocol
 import SwiftProtobuf
 
 /// `strata.v1.KeyValue` over a store.
-struct KeyValueGRPCService: Strata_V1_KeyValue.SimpleServiceProtocol {
+package struct KeyValueGRPCService: Strata_V1_KeyValue.SimpleServiceProtocol {
     let keyValue: any KeyValueService
     let pending: PendingRequests
 
-    init(keyValue: any KeyValueService, pending: PendingRequests = .shared) {
+    package init(keyValue: any KeyValueService, pending: PendingRequests = .shared) {
         self.keyValue = keyValue
         self.pending = pending
     }

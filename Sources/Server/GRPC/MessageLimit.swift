@@ -2,6 +2,7 @@
 // transport would close the stream silently, and the client would assume a broken connection and retry. The handler
 // reads only the five-byte prefix of each message and never buffers the message. It also ends a call whose client takes
 // too long to send one message. On a secured node it counts the bytes of unfinished messages against the node's budget.
+import FrontEndKit
 import GRPCCore
 import NIOCore
 import NIOHPACK

@@ -7,12 +7,16 @@ import StrataProtocol
 import SwiftProtobuf
 
 /// `grpc.reflection.v1.ServerReflection`, also under its older name.
-struct ReflectionGRPCService: RegistrableRPCService {
+package struct ReflectionGRPCService: RegistrableRPCService {
     /// Older tools know only the second; the messages are the same.
     private static let names = ["grpc.reflection.v1.ServerReflection", "grpc.reflection.v1alpha.ServerReflection"]
     static let methods = names.map { MethodDescriptor(fullyQualifiedService: $0, method: "ServerReflectionInfo") }
 
     let files: DescriptorIndex
+
+    package init(files: DescriptorIndex) {
+        self.files = files
+    }
 
     func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {
         for method in Self.methods {
@@ -31,7 +35,7 @@ struct ReflectionGRPCService: RegistrableRPCService {
 }
 
 /// An index of compiled .proto files by file name and by symbol.
-struct DescriptorIndex: Sendable {
+package struct DescriptorIndex: Sendable {
     private struct File: Sendable {
         var bytes: Data
         var imports: [String]
@@ -41,11 +45,11 @@ struct DescriptorIndex: Sendable {
     /// The file that declares a service, a method or a type, by its full name.
     private var declared: [String: String] = [:]
     /// Full names, sorted.
-    private(set) var services: [String] = []
+    package private(set) var services: [String] = []
 
     /// - Parameter fileSet: a serialized `google.protobuf.FileDescriptorSet`.
     /// - Throws: if it can't be parsed.
-    init(fileSet: [UInt8] = ProtocolDescriptors.fileSet) throws {
+    package init(fileSet: [UInt8] = ProtocolDescriptors.fileSet) throws {
         for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: fileSet).file {
             files[file.name] = File(bytes: try file.serializedData(), imports: file.dependency)
             for message in file.messageType { declare(message, in: file.package, file.name) }

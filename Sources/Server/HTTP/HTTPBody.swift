@@ -1,27 +1,29 @@
+import Foundation
 // Strict reading of a request's JSON body, by field name and type. An unknown field is refused, never skipped: an
 // ignored `ttl` would silently create a key that never expires.
-import Foundation
+package import FrontEndKit
 import HTTPTypes
-import Hummingbird
+package import Hummingbird
 import KeyValue
 import Logging
-import NIOCore
+package import NIOCore
+import ServerConfig
 
 /// The context of a request: its channel and its caller.
-struct HTTPRequestContext: RequestContext {
-    var coreContext: CoreRequestContextStorage
-    let channel: any Channel
+package struct HTTPRequestContext: RequestContext {
+    package var coreContext: CoreRequestContextStorage
+    package let channel: any Channel
     /// Set by ``HTTPRouteTable`` before a handler runs.
-    var caller = Caller.stranger
+    package var caller = Caller.stranger
 
-    init(source: ApplicationRequestContextSource) {
+    package init(source: ApplicationRequestContextSource) {
         coreContext = CoreRequestContextStorage(source: source)
         channel = source.channel
     }
 }
 
 /// The fields of a JSON object that a client sent.
-struct HTTPBody {
+package struct HTTPBody {
     /// A value may come escaped or as base64, which makes it longer.
     static let bytesMax = KeyValueLimits.valueBytesMax / 2 * 3 + KeyValueLimits.keyBytesMax
     /// JSON values of one body. The longest list that a route accepts is that of a role's permissions.
@@ -36,7 +38,7 @@ struct HTTPBody {
     ///   - known: the fields that the route knows.
     ///   - query: the parameters that the route has read; no field may repeat one. If nil, any query is refused.
     ///   - isOptional: whether an empty body counts as `{}`.
-    init(
+    package init(
         of request: Request, _ context: HTTPRequestContext, known: [String], example: String,
         beside query: QueryParameters? = nil, isOptional: Bool = false
     ) async throws {
@@ -126,7 +128,7 @@ struct HTTPBody {
         return words
     }
 
-    func required(_ name: String) throws(HTTPProblem) -> String {
+    package func required(_ name: String) throws(HTTPProblem) -> String {
         guard let word = try word(name) else { throw missing(name) }
         return word
     }
@@ -136,7 +138,8 @@ struct HTTPBody {
     }
 
     /// A whole number; nil when there is none.
-    func number<Number: FixedWidthInteger>(_ name: String, _ type: Number.Type = UInt64.self) throws(HTTPProblem)
+    package func number<Number: FixedWidthInteger>(_ name: String, _ type: Number.Type = UInt64.self)
+        throws(HTTPProblem)
         -> Number?
     {
         guard let value = value(name) else { return nil }

@@ -4,8 +4,10 @@
 // If a socket is closed while the client still sends, the kernel resets it and the answer is lost. If it is neither
 // closed nor read, the client hangs. So after the last answer the handler half-closes the connection and discards
 // further input, within limits (RFC 9112 §9.6). It never reorders answers: its own wait for all earlier ones.
+import FrontEndKit
 import NIOCore
 import NIOHTTP1
+import ServerConfig
 
 /// A route is about to read its request's body; fired from the channel's tail.
 struct HTTPBodyWanted: Sendable {}

@@ -1,15 +1,16 @@
-// Maps each HTTP path to an operation of `RequestMetrics`.
 import Base
+// Maps each HTTP path to an operation of `RequestMetrics`.
+package import FrontEndKit
 import HTTPTypes
 import Hummingbird
 
 /// The operations of the HTTP front end.
-struct HTTPOperations: Sendable {
-    let get, put, delete, increment, session: OperationMetrics
+package struct HTTPOperations: Sendable {
+    package let get, put, delete, increment, session: OperationMetrics
     /// Administration of the cluster.
     let admin: OperationMetrics
     /// Status, health and metrics, which monitoring systems poll.
-    let status: OperationMetrics
+    package let status: OperationMetrics
     /// Paths and methods that the server does not have.
     let unknown: OperationMetrics
 

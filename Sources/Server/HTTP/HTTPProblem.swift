@@ -1,31 +1,33 @@
+import Base
+package import Cluster
 // A failed HTTP request: the status code, and one sentence for the body `{"success":false,"error":"…"}`. A program can
 // act on the code alone: 503 means not applied and safe to retry, 504 means possibly applied, and 410 means that the
 // session has ended.
-import Base
-import Cluster
-import HTTPTypes
-import Hummingbird
+import FrontEndKit
+package import HTTPTypes
+package import Hummingbird
 import KeyValue
 import Logging
+import ServerConfig
 import Synchronization
 
 /// Why a request failed.
-struct HTTPProblem: HTTPResponseError {
-    var status: HTTPResponse.Status
-    var sentence: String
+package struct HTTPProblem: HTTPResponseError {
+    package var status: HTTPResponse.Status
+    package var sentence: String
     var headers: HTTPFields = [:]
 
-    static func badRequest(_ sentence: String) -> HTTPProblem {
+    package static func badRequest(_ sentence: String) -> HTTPProblem {
         HTTPProblem(status: .badRequest, sentence: sentence)
     }
 
-    init(status: HTTPResponse.Status, sentence: String, headers: HTTPFields = [:]) {
+    package init(status: HTTPResponse.Status, sentence: String, headers: HTTPFields = [:]) {
         self.status = status
         self.sentence = sentence
         self.headers = headers
     }
 
-    init(_ error: RequestError) {
+    package init(_ error: RequestError) {
         sentence = "\(error)"
         switch error {
         case .notLeader, .unavailable:
@@ -40,7 +42,7 @@ struct HTTPProblem: HTTPResponseError {
         }
     }
 
-    func response(from request: Request, context: some RequestContext) -> Response {
+    package func response(from request: Request, context: some RequestContext) -> Response {
         var body = JSONText()
         body.write("success", false)
         body.write("error", sentence)
@@ -71,7 +73,8 @@ struct HTTPProblem: HTTPResponseError {
 
 extension Response {
     /// A response whose body is JSON already.
-    static func json(_ status: HTTPResponse.Status, _ body: ByteBuffer, _ headers: HTTPFields = [:]) -> Response {
+    package static func json(_ status: HTTPResponse.Status, _ body: ByteBuffer, _ headers: HTTPFields = [:]) -> Response
+    {
         var headers = headers
         headers[.contentType] = "application/json"
         return Response(status: status, headers: headers, body: .init(byteBuffer: body))
@@ -79,7 +82,7 @@ extension Response {
 }
 
 extension AccessRefusal: HTTPResponseError {
-    var status: HTTPResponse.Status {
+    package var status: HTTPResponse.Status {
         switch reason {
         case .unauthenticated: .unauthorized
         case .denied: .forbidden
@@ -88,7 +91,7 @@ extension AccessRefusal: HTTPResponseError {
         }
     }
 
-    func response(from request: Request, context: some RequestContext) -> Response {
+    package func response(from request: Request, context: some RequestContext) -> Response {
         let headers: HTTPFields =
             switch reason {
             // After a Basic challenge a browser would keep the password and send it along with any page's requests.

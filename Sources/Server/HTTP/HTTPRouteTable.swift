@@ -1,13 +1,14 @@
-// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. An
-// unsupported method gets 405 with `Allow`. Where credentials are required, they are checked before a 404 or 405.
-import AccessControl
+package import AccessControl
 import Base
 import Cluster
-import HTTPTypes
-import Hummingbird
+// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. An
+// unsupported method gets 405 with `Allow`. Where credentials are required, they are checked before a 404 or 405.
+package import FrontEndKit
+package import HTTPTypes
+package import Hummingbird
 
 /// Who may use a route.
-enum HTTPAccess: Sendable {
+package enum HTTPAccess: Sendable {
     /// A static page: anybody, also by a link from another site.
     case page
     /// Anybody. Credentials are not looked at, so the caller may be a stranger.
@@ -21,9 +22,9 @@ enum HTTPAccess: Sendable {
 }
 
 /// The routes of the HTTP front end while they are collected.
-struct HTTPRouteTable {
+package struct HTTPRouteTable {
     /// Methods of one path, who may use them, and their handler.
-    typealias Route = (methods: [HTTPRequest.Method], access: HTTPAccess, answer: HTTPRoutes.Answer)
+    package typealias Route = (methods: [HTTPRequest.Method], access: HTTPAccess, answer: HTTPRoutes.Answer)
 
     /// The standard methods (RFC 9110, RFC 5789). A path answers 405 to those that it doesn't support.
     static let methods: [HTTPRequest.Method] = [
@@ -31,7 +32,7 @@ struct HTTPRouteTable {
     ]
 
     /// The metrics under which routes are counted.
-    let operations: HTTPOperations
+    package let operations: HTTPOperations
     private let authenticator: Authenticator
     private let router = Router(context: HTTPRequestContext.self)
 
@@ -41,7 +42,7 @@ struct HTTPRouteTable {
     }
 
     /// Adds all routes of a path. A handler may throw `HTTPProblem`, `RequestError` or `AccessRefusal`.
-    func add(_ path: RouterPath, _ operation: OperationMetrics, _ routes: [Route]) {
+    package func add(_ path: RouterPath, _ operation: OperationMetrics, _ routes: [Route]) {
         for route in routes {
             for method in route.methods {
                 router.on(path, method: method) { [authenticator] request, context in

@@ -1,3 +1,6 @@
+import AccessControl
+import Cluster
+import Foundation
 // The members of the cluster over HTTP:
 //
 //   GET     /cluster                                   who they are, and who leads what
@@ -6,13 +9,12 @@
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
 // Any node answers. A change of members returns once the desired membership is stored; the groups reconcile later.
-import AccessControl
-import Cluster
-import Foundation
+import FrontEndKit
 import HTTPTypes
-import Hummingbird
+package import Hummingbird
 import NIOCore
 import Raft
+import ServerConfig
 
 extension Member {
     /// Whether other nodes can connect to the member's address.
@@ -21,7 +23,7 @@ extension Member {
 
 extension HTTPRoutes {
     /// Answers `GET /cluster`.
-    func overview() async throws -> Response {
+    package func overview() async throws -> Response {
         let cluster = try administration()
         let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
         // Skip silent members: asking them would only delay the answer.

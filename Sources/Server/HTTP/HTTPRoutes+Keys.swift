@@ -1,12 +1,14 @@
+import AccessControl
+import Cluster
 // Keys and values over HTTP. A key is given in the query (percent-escaped `key`, or `keyBase64`) or else in a JSON body
 // (`{"key":…}` or `{"keyBase64":…}`). Long keys belong in the body, which accepts every legal key; a query is limited
 // by `HTTPConnectionHandler.headFieldBytesMax`. A body gives a value as `value` or `valueBase64`. `/get` also accepts
 // `consistency=lease`, or `consistency=stale` with an optional `maxStaleness=<ms>`.
-import AccessControl
-import Cluster
+import FrontEndKit
 import HTTPTypes
-import Hummingbird
+package import Hummingbird
 import KeyValue
+import ServerConfig
 
 extension HTTPRoutes {
     private static let keyNames = ["key", "keyBase64"]
@@ -42,7 +44,7 @@ extension HTTPRoutes {
         }
     }
 
-    func get(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+    package func get(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let known = Self.keyNames + ["consistency", "maxStaleness"]
         let parameters = try query(request, known: known)
         var consistency = word("consistency", in: parameters)

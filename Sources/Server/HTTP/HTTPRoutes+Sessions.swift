@@ -1,3 +1,5 @@
+import AccessControl
+import Cluster
 // Sessions and increments over HTTP:
 //
 //   POST       /session                           {"success":true,"client":N}
@@ -7,10 +9,10 @@
 // A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`). Give each in the
 // query or in the body. A retry with the same `client` and `sequence` is not applied again, and gets the first answer
 // while the session remembers it. See Docs/Sessions.md.
-import AccessControl
-import Cluster
+import FrontEndKit
 import Hummingbird
 import KeyValue
+import ServerConfig
 
 /// The session fields of a body or a query.
 struct SessionFields {

@@ -2,10 +2,10 @@
 // table knows only the kind of resource.
 import AccessControl
 import HTTPTypes
-import Hummingbird
+package import Hummingbird
 
 extension HTTPRoutes {
-    typealias Answer = @Sendable (Request, HTTPRequestContext) async throws -> Response
+    package typealias Answer = @Sendable (Request, HTTPRequestContext) async throws -> Response
 
     /// HEAD is answered as GET is; the connection's handler leaves the body out.
     /// - Parameter more: adds the routes of other parts of the server.

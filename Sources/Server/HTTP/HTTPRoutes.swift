@@ -1,3 +1,5 @@
+package import Cluster
+import Foundation
 // What each path of the HTTP front end does:
 //
 //   POST      /set      {"key","value"}        {"success":true,"index":N}
@@ -14,29 +16,29 @@
 // These paths allow HEAD wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of
 // keys and values. A route must never report success before the store does. A route that reads its query or its body
 // refuses unknown names there. A route that changes something checks both.
-import Cluster
-import Foundation
+package import FrontEndKit
 import HTTPTypes
-import Hummingbird
-import KeyValue
+package import Hummingbird
+package import KeyValue
 import NIOCore
+package import ServerConfig
 import StrataNode
 
 /// The request handlers. They keep no state of their own. HTTPRoutes+Table.swift maps paths and methods to them.
-struct HTTPRoutes: Sendable {
+package struct HTTPRoutes: Sendable {
     static let bodyBytesMax = HTTPBody.bytesMax
 
-    let store: any KeyValueService
-    let node: any NodeStatusService
+    package let store: any KeyValueService
+    package let node: any NodeStatusService
     let hashes: any StateHashService
-    let cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)?
+    package let cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)?
     let metrics: @Sendable () -> String
     let pending: PendingRequests
-    let operations: HTTPOperations
+    package let operations: HTTPOperations
     let authenticator: Authenticator
     /// Where clients reach this node, by listener.
-    let addresses: [(listener: String, address: String)]
-    let exposure: Exposure?
+    package let addresses: [(listener: String, address: String)]
+    package let exposure: Exposure?
 
     init(
         store: any KeyValueService, node: any NodeStatusService, hashes: any StateHashService,
@@ -61,7 +63,7 @@ struct HTTPRoutes: Sendable {
 // MARK: - The node
 
 extension HTTPRoutes {
-    func status() -> Response {
+    package func status() -> Response {
         let status = node.status()
         var body = JSONText()
         body.write("nodeId", status.nodeID)
@@ -119,7 +121,7 @@ extension HTTPRoutes {
         return .json(status.isHealthy ? .ok : .serviceUnavailable, body.finished())
     }
 
-    func exposition() -> Response {
+    package func exposition() -> Response {
         Response(
             status: .ok, headers: [.contentType: "text/plain; version=0.0.4; charset=utf-8"],
             body: .init(byteBuffer: ByteBuffer(string: metrics())))
@@ -130,7 +132,7 @@ extension HTTPRoutes {
 
 extension HTTPRoutes {
     /// Parses the query. Refuses a parameter that is repeated or not in `known`.
-    func query(_ request: Request, known: [String]) throws(HTTPProblem) -> QueryParameters {
+    package func query(_ request: Request, known: [String]) throws(HTTPProblem) -> QueryParameters {
         guard let parameters = QueryParameters(request.uri.query) else {
             throw .badRequest("the query has a broken percent escape; write % as %25")
         }
@@ -152,7 +154,7 @@ extension HTTPRoutes {
     }
 
     /// A parameter that is a number; nil when it isn't there.
-    func number(_ name: String, in parameters: QueryParameters) throws(HTTPProblem) -> UInt64? {
+    package func number(_ name: String, in parameters: QueryParameters) throws(HTTPProblem) -> UInt64? {
         guard let text = word(name, in: parameters) else { return nil }
         guard let number = UInt64(text) else {
             throw .badRequest("the parameter '\(name)' must be a number, not '\(text)'")

@@ -1,17 +1,19 @@
+package import Cluster
 // The HTTP front end as a service: Hummingbird with our routes, bound to one address. It starts listening when it is
 // run and ends, after the requests in flight, when the group that runs it shuts down.
-import Cluster
+package import FrontEndKit
 import Hummingbird
 import HummingbirdCore
-import KeyValue
-import Logging
-import NIOCore
+package import KeyValue
+package import Logging
+package import NIOCore
 import NIOHTTPTypesHTTP1
+package import ServerConfig
 import ServiceLifecycle
-import StrataNode
+package import StrataNode
 
 /// An HTTP listener over a store.
-struct HTTPServer: Service {
+package struct HTTPServer: Service {
     /// The limit of open connections; more wait in the kernel's queue.
     static let connectionsMax = 10_000
     /// The idle time after which a connection is closed.
@@ -27,7 +29,7 @@ struct HTTPServer: Service {
     ///   - addresses: where clients reach this node, for `/status`.
     ///   - metrics: makes the text of `/metrics`; called on Swift's thread pool.
     ///   - onListening: called once with the bound port; useful with port 0.
-    init(
+    package init(
         address: ListenAddress, store: any KeyValueService, node: any NodeStatusService,
         hashes: any StateHashService, cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         pending: PendingRequests, group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
@@ -59,7 +61,7 @@ struct HTTPServer: Service {
 
     /// Serves until shutdown.
     /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
-    func run() async throws {
+    package func run() async throws {
         do {
             try await application.run()
         } catch let error as IOError {

@@ -3,13 +3,13 @@
 // error.
 
 /// The decoded query of one request.
-struct QueryParameters {
+package struct QueryParameters {
     /// In the order of the query; few, so that a scan is faster than a dictionary.
     private var pairs: [(name: [UInt8], value: [UInt8])] = []
 
     /// Parses the text after the `?`. Fails if an escape is broken.
     /// - Complexity: O(n) in the bytes of the query.
-    init?(_ query: String?) {
+    package init?(_ query: String?) {
         guard let query else { return }
         for pair in query.utf8.split(separator: UInt8(ascii: "&")) {
             let equals = pair.firstIndex(of: UInt8(ascii: "="))
@@ -21,12 +21,12 @@ struct QueryParameters {
     }
 
     /// The first parameter of that name.
-    func first(_ name: String) -> [UInt8]? {
+    package func first(_ name: String) -> [UInt8]? {
         pairs.first { $0.name.elementsEqual(name.utf8) }?.value
     }
 
     /// The names, in the order of the query.
-    var names: [String] { pairs.map { String(decoding: $0.name, as: UTF8.self) } }
+    package var names: [String] { pairs.map { String(decoding: $0.name, as: UTF8.self) } }
 
     private static func decoded(_ text: Substring.UTF8View) -> [UInt8]? {
         var bytes: [UInt8] = []

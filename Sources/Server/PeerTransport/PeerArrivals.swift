@@ -2,15 +2,15 @@
 // when its first message arrives. The older one has lost its remote end, so its closing is not reported. A connection
 // that never carries a message replaces nothing.
 import Base
-import Cluster
-import Raft
+package import Cluster
+package import Raft
 import Synchronization
 
-final class PeerArrivals: Sendable {
+package final class PeerArrivals: Sendable {
     /// Counts the batches received from one peer.
-    final class Counter: Sendable {
+    package final class Counter: Sendable {
         private let number = Atomic<UInt64>(0)
-        var value: UInt64 { number.load(ordering: .relaxed) }
+        package var value: UInt64 { number.load(ordering: .relaxed) }
         fileprivate func count() { number.add(1, ordering: .relaxed) }
     }
 
@@ -29,7 +29,7 @@ final class PeerArrivals: Sendable {
     }
     private let state = Mutex(State())
 
-    func counter(of peer: NodeID) -> Counter {
+    package func counter(of peer: NodeID) -> Counter {
         state.withLock { state in
             if let counter = state.counters[peer] { return counter }
             let counter = Counter()
@@ -51,7 +51,7 @@ final class PeerArrivals: Sendable {
 
     /// Registers the connection of an admitted peer. `close` is called at most once, on any thread, when a newer
     /// connection replaces this one.
-    func begin(
+    package func begin(
         from peer: NodeID, run: NodeRun? = nil, lane: PeerLane, close: @escaping @Sendable () -> Void
     ) -> IncomingConnection {
         let number = state.withLock { state in
@@ -82,7 +82,7 @@ final class PeerArrivals: Sendable {
 }
 
 /// One connection on which a peer's messages come.
-final class IncomingConnection: Sendable {
+package final class IncomingConnection: Sendable {
     let peer: NodeID
     let lane: PeerLane
     fileprivate let run: NodeRun?
@@ -118,5 +118,5 @@ final class IncomingConnection: Sendable {
 
     /// Records that the connection has ended.
     /// - Returns: whether to report a disconnect: the connection was the current one and had carried a message.
-    func end() -> Bool { arrivals.end(self) }
+    package func end() -> Bool { arrivals.end(self) }
 }

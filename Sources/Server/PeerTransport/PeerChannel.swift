@@ -1,7 +1,7 @@
-import Cluster
+package import Cluster
 // The interface between `PeerNetwork`, which tracks connected peers, and the transports, which carry bytes. Both
 // transports separate control traffic from bulk traffic, are bounded, and drop rather than wait.
-import Raft
+package import Raft
 
 /// The outgoing channel to one connected peer.
 protocol PeerChannel: AnyObject, Sendable {
@@ -47,7 +47,7 @@ enum PeerLimits {
 }
 
 /// Carries messages to other nodes. `PeerNetwork` implements it for both TCP and gRPC.
-protocol PeerTransport: AnyObject, Sendable {
+package protocol PeerTransport: AnyObject, Sendable {
     /// Must not block; may drop.
     func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID)
     /// Whether a message sent to the peer now is expected to arrive.

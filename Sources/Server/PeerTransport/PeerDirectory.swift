@@ -1,9 +1,11 @@
+import Base
+package import Cluster
 // Holds this node's identity and decides which peers it admits, while the cluster forms and as its members change. Both
 // sides of the handshake use it, on every transport. It must reveal the members only to a member, or to a node that is
 // forming a cluster with this one.
-import Base
-import Cluster
+package import FrontEndKit
 import Raft
+package import ServerConfig
 import Synchronization
 
 /// Why a peer and this node don't belong together.
@@ -15,7 +17,7 @@ struct PeerRefusalReason: Hashable, Sendable {
 }
 
 /// How much a node reveals in a handshake.
-enum PeerDisclosure: Hashable, Sendable {
+package enum PeerDisclosure: Hashable, Sendable {
     case nothing
     /// Its own name, incarnation, cluster and address, which a member needs to be admitted.
     case itself
@@ -23,7 +25,7 @@ enum PeerDisclosure: Hashable, Sendable {
     case everything
 }
 
-final class PeerDirectory: Sendable {
+package final class PeerDirectory: Sendable {
     private enum Phase {
         case forming(Formation)
         case formed(FormedCluster)
@@ -52,26 +54,26 @@ final class PeerDirectory: Sendable {
     /// A joining node asks several times a second. It is forgotten after this long without a request.
     static let applicantNanoseconds: UInt64 = 5_000_000_000
 
-    let member: Member
-    let expected: Int
+    package let member: Member
+    package let expected: Int
     /// This node waits to be added to a formed cluster.
-    let isJoining: Bool
+    package let isJoining: Bool
     /// This start of the data folder; nil when it is not counted.
-    let run: NodeRun?
+    package let run: NodeRun?
     /// The timing, which must be the same on all members.
-    let timing: PeerTiming
+    package let timing: PeerTiming
     /// The highest feature level that this node advertises; see `FeatureLevel`.
-    let featureLevel: UInt32
+    package let featureLevel: UInt32
     /// Tracks incoming connections and their last contact.
-    let arrivals = PeerArrivals()
+    package let arrivals = PeerArrivals()
     /// The connections to close when a member is removed.
-    let connections = OpenPeerConnections()
+    package let connections = OpenPeerConnections()
     /// The certificates that prove this node's name; nil without TLS.
     let certificates: NodeCertificates?
     private let state: Mutex<State>
     private let boundAddress = Mutex(ListenAddress(host: "", port: 0))
 
-    init(
+    package init(
         member: Member, expected: Int, isJoining: Bool = false, timing: PeerTiming = PeerTiming(),
         featureLevel: UInt32 = FeatureLevel.supported, run: NodeRun? = nil, knownRuns: KnownRuns = KnownRuns(),
         formed: FormedCluster?, certificates: NodeCertificates? = nil
@@ -90,13 +92,13 @@ final class PeerDirectory: Sendable {
 
     /// Where peers reach the TCP transport's listener: port 0 until it is bound, and an empty host when it is the one
     /// of the gRPC address.
-    var tcpAddress: ListenAddress {
+    package var tcpAddress: ListenAddress {
         get { boundAddress.withLock { $0 } }
         set { boundAddress.withLock { $0 = newValue } }
     }
 
     /// Returns this node's view, reduced to `disclosure`; nil for `.nothing`.
-    func view(_ disclosure: PeerDisclosure) -> PeerView? {
+    package func view(_ disclosure: PeerDisclosure) -> PeerView? {
         if disclosure == .nothing { return nil }
         var view = view
         if disclosure == .itself { (view.members, view.founders) = ([], []) }
@@ -116,7 +118,7 @@ final class PeerDirectory: Sendable {
     }
 
     /// Where the other members are reached.
-    var addresses: [(name: String, address: String)] {
+    package var addresses: [(name: String, address: String)] {
         state.withLock { state in
             guard case .formed(let cluster) = state.phase else { return [] }
             return cluster.members.filter { $0.name != member.name }.map {
@@ -126,10 +128,10 @@ final class PeerDirectory: Sendable {
     }
 
     /// The members' newest starts, for the data folder.
-    var knownRuns: KnownRuns { state.withLock { $0.runs } }
+    package var knownRuns: KnownRuns { state.withLock { $0.runs } }
 
     /// This node's full view, as sent in a handshake.
-    var view: PeerView {
+    package var view: PeerView {
         var view = viewOfPhase
         view.run = run
         return view
@@ -150,7 +152,7 @@ final class PeerDirectory: Sendable {
         }
     }
 
-    var cluster: FormedCluster? {
+    package var cluster: FormedCluster? {
         state.withLock { state in
             if case .formed(let cluster) = state.phase { return cluster }
             return nil
@@ -158,7 +160,7 @@ final class PeerDirectory: Sendable {
     }
 
     /// Adopts a newer membership. Returns the cluster if it changed.
-    func take(_ membership: ClusterMembership) -> FormedCluster? {
+    package func take(_ membership: ClusterMembership) -> FormedCluster? {
         let (cluster, watching) = state.withLock { state -> (FormedCluster?, [AsyncStream<Void>.Continuation]) in
             guard case .formed(var cluster) = state.phase, cluster.take(membership) else { return (nil, []) }
             state.phase = .formed(cluster)
@@ -173,7 +175,7 @@ final class PeerDirectory: Sendable {
     }
 
     /// Yields at once, and whenever the members, their addresses or their known starts change.
-    func changes() -> AsyncStream<Void> {
+    package func changes() -> AsyncStream<Void> {
         let (stream, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         continuation.yield()
         state.withLock { $0.watching.append(continuation) }
@@ -181,7 +183,7 @@ final class PeerDirectory: Sendable {
     }
 
     /// Nodes that wait to be added, by name.
-    var applicants: [Member] {
+    package var applicants: [Member] {
         let now = MonotonicClock.now()
         return state.withLock { state in
             state.applicants.removeAll { now > $0.heard + Self.applicantNanoseconds }
@@ -270,7 +272,7 @@ final class PeerDirectory: Sendable {
     }
 
     /// The formed cluster, now or once it exists; nil when the task is cancelled before.
-    func formed() async -> FormedCluster? {
+    package func formed() async -> FormedCluster? {
         let (stream, continuation) = AsyncStream.makeStream(of: FormedCluster.self)
         let cluster = state.withLock { state -> FormedCluster? in
             switch state.phase {
@@ -291,7 +293,7 @@ final class PeerDirectory: Sendable {
     }
 
     /// One sentence about a cluster that has not formed yet, for clients that ask too early.
-    var formingSentence: String {
+    package var formingSentence: String {
         if isJoining {
             return
                 "\(member.name) waits to be added to the cluster; ask one of its members: "

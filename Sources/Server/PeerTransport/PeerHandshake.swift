@@ -1,11 +1,12 @@
-// The gRPC handshake, which identifies the node at an address before any other message is sent. It repeats until both
-// nodes belong to one formed cluster, or one of them refuses.
 import Cluster
 import GRPCCore
-import GRPCNIOTransportHTTP2
+package import GRPCNIOTransportHTTP2
 import NIOCore
 import NIOPosix
-import StrataClient
+// The gRPC handshake, which identifies the node at an address before any other message is sent. It repeats until both
+// nodes belong to one formed cluster, or one of them refuses.
+package import ServerConfig
+package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
@@ -20,17 +21,22 @@ struct GreetedPeer: Sendable {
 }
 
 /// Shakes hands with peers.
-struct PeerHandshake: Sendable {
+package struct PeerHandshake: Sendable {
     /// The pause between handshakes of a node that waits to be added.
     static let joiningPause = Duration.milliseconds(200)
     /// The time-out of one handshake call.
     static let answerTimeout = Duration.seconds(2)
 
-    let directory: PeerDirectory
-    let liveness: SocketLiveness
+    package let directory: PeerDirectory
+    package let liveness: SocketLiveness
+
+    package init(directory: PeerDirectory, liveness: SocketLiveness) {
+        self.directory = directory
+        self.liveness = liveness
+    }
 
     /// Creates the transport of a gRPC client. `connection` records each TCP connection that the client makes.
-    func clientTransport(
+    package func clientTransport(
         to address: ListenAddress, dial: PeerDial, connection: ClientConnection? = nil
     ) throws -> HTTP2ClientTransport.Posix {
         let liveness = liveness

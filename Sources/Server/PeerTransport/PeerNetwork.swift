@@ -1,22 +1,23 @@
+import Base
+package import Cluster
+import GRPCCore
+import GRPCNIOTransportHTTP2
+import Glibc
+package import Logging
+package import NIOCore
+import NIOPosix
+package import Raft
 // A node's connections to its peers. One task per address connects, shakes hands over gRPC, and keeps a channel of the
 // chosen transport open. When a connection breaks, the task tells the host at once that the peer may be dead, and
 // reconnects after a short random pause. When a peer falls silent, the task keeps the connection and dials a second one
 // until either works. That way a healed network need not wait for the old connection's TCP timers.
-import Base
-import Cluster
-import GRPCCore
-import GRPCNIOTransportHTTP2
-import Glibc
-import Logging
-import NIOCore
-import NIOPosix
-import Raft
-import StrataClient
+package import ServerConfig
+package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
 
-final class PeerNetwork: PeerTransport {
+package final class PeerNetwork: PeerTransport {
     static let reconnectMilliseconds = 20...80
     static let refusedPause = Duration.seconds(1)
     /// The interval between checks of a connection, and the fewest checks without a message after which it is silent.
@@ -30,7 +31,7 @@ final class PeerNetwork: PeerTransport {
     static let graceLook = Duration.milliseconds(10)
     static let graceLooks = 20
     /// The connect time-out is short, so that peers reconnect quickly after a network partition heals.
-    static let liveness = SocketLiveness(connectTimeout: .milliseconds(500), unacknowledgedMax: .seconds(10))
+    package static let liveness = SocketLiveness(connectTimeout: .milliseconds(500), unacknowledgedMax: .seconds(10))
 
     private struct Connection {
         var link: PeerLink
@@ -53,7 +54,7 @@ final class PeerNetwork: PeerTransport {
     /// Called when a formed cluster refuses this node permanently.
     private let refused: @Sendable (String) -> Void
 
-    init(
+    package init(
         kind: PeerTransportKind, directory: PeerDirectory, inbox: HostInbox, group: any EventLoopGroup, logger: Logger,
         refused: @escaping @Sendable (String) -> Void
     ) {
@@ -66,7 +67,7 @@ final class PeerNetwork: PeerTransport {
         self.refused = refused
     }
 
-    func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
+    package func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
         connections.withLock { $0[peer]?.channel }?.push(messages, lane: lane)
         if sends.wrappingAdd(1, ordering: .relaxed).newValue.isMultiple(of: Self.sendsPerLook) { reportDrops() }
     }
@@ -84,7 +85,7 @@ final class PeerNetwork: PeerTransport {
 
     /// Whether a message sent now is expected to arrive. False for a silent connection, even if the peer's own
     /// connection works again: a write sent there would have an unknown outcome.
-    func canReach(_ peer: NodeID) -> Bool {
+    package func canReach(_ peer: NodeID) -> Bool {
         connections.withLock { $0[peer].map { !$0.link.isSilent } ?? false }
     }
 
@@ -95,7 +96,7 @@ final class PeerNetwork: PeerTransport {
 
     /// Keeps connections to the given addresses, and to those of the members as they come and go, until cancelled.
     /// For a member in `named`, the address given there replaces the one in the membership.
-    func run(addresses given: [ListenAddress], named: [String: ListenAddress]) async {
+    package func run(addresses given: [ListenAddress], named: [String: ListenAddress]) async {
         await withDiscardingTaskGroup { group in
             for await _ in directory.changes() {
                 for address in wanted(given, named) where claim(address) {
@@ -109,7 +110,7 @@ final class PeerNetwork: PeerTransport {
     }
 
     /// Lists the addresses in `failures`, each with its reason.
-    var obstacles: [String] {
+    package var obstacles: [String] {
         failures.withLock { $0 }.map { "\($0.key): \($0.value)" }.sorted()
     }
 

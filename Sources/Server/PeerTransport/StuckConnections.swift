@@ -20,7 +20,7 @@ extension Channel {
 }
 
 /// The newest TCP connection of a gRPC client, which does not show its connections otherwise.
-final class ClientConnection: Sendable {
+package final class ClientConnection: Sendable {
     private let newest = Mutex<(any Channel)?>(nil)
 
     /// Records the channel each time the client connects.

@@ -5,6 +5,7 @@
 //   CLIENT ID | INFO | GETNAME | SETNAME name | SETINFO LIB-NAME|LIB-VER value | NO-EVICT on|off | NO-TOUCH on|off
 //
 // This file only parses credentials; `RESPAccess` checks them. No reply may repeat them.
+import FrontEndKit
 import NIOCore
 
 /// What HELLO asks for.

@@ -1,22 +1,40 @@
+package import Cluster
 // The RESP front end as a service: binds, serves, and on shutdown lets every connection answer what is in flight.
-import Cluster
-import KeyValue
-import Logging
-import NIOCore
+package import FrontEndKit
+package import KeyValue
+package import Logging
+package import NIOCore
+package import ServerConfig
 import ServiceLifecycle
 
-struct RESPListener: Service {
-    let address: ListenAddress
+package struct RESPListener: Service {
+    package let address: ListenAddress
     let store: any KeyValueService
     let status: any NodeStatusService
     let group: any EventLoopGroup
-    let requests: RequestMetrics
-    let diagnostics: Diagnostics
-    var connections = ConnectionGate()
+    package let requests: RequestMetrics
+    package let diagnostics: Diagnostics
+    package var connections = ConnectionGate()
     var authenticator = Authenticator.off
     let logger: Logger
 
-    func run() async throws {
+    package init(
+        address: ListenAddress, store: any KeyValueService, status: any NodeStatusService, group: any EventLoopGroup,
+        requests: RequestMetrics, diagnostics: Diagnostics, connections: ConnectionGate = ConnectionGate(),
+        authenticator: Authenticator = .off, logger: Logger
+    ) {
+        self.address = address
+        self.store = store
+        self.status = status
+        self.group = group
+        self.requests = requests
+        self.diagnostics = diagnostics
+        self.connections = connections
+        self.authenticator = authenticator
+        self.logger = logger
+    }
+
+    package func run() async throws {
         let server = try await RESPServer.start(
             host: address.host, port: address.port, group: group, service: store, status: status,
             requests: requests, diagnostics: diagnostics, gate: connections, authenticator: authenticator)

@@ -1,4 +1,5 @@
 // Maps RESP commands to the operations of `RequestMetrics`.
+import FrontEndKit
 import KeyValue
 
 /// The operations of the RESP front end.

@@ -1,10 +1,11 @@
-// Writes the engine's diagnostics to the log, rate-limited per kind, so that a repeating problem can't fill the log or
-// the disk. The next line of a kind reports how many were suppressed.
 import Base
 import Cluster
+// Writes the engine's diagnostics to the log, rate-limited per kind, so that a repeating problem can't fill the log or
+// the disk. The next line of a kind reports how many were suppressed.
+import FrontEndKit
 import Logging
 import Synchronization
-import Telemetry
+package import Telemetry
 
 /// The rate limit between ``Diagnostics`` and the node's logger.
 final class DiagnosticsLog: Sendable {
@@ -45,7 +46,7 @@ extension Diagnostics.Kind {
 
 extension Diagnostics {
     /// One counter of each kind, in the Prometheus text format.
-    func write(to text: inout PrometheusText) {
+    package func write(to text: inout PrometheusText) {
         text.family("strata_diagnostics_total", .counter, "Trouble that no request was waiting for, by kind.")
         for kind in Kind.allCases {
             text.sample("strata_diagnostics_total", [("kind", kind.rawValue)], Double(total(of: kind)))

@@ -1,12 +1,13 @@
+import Base
+import Glibc
+package import Logging
 // Ends the process on the first fatal error from any thread. The error is logged at once. Services get a short time to
 // answer their clients; then the process exits with status 1, even if they aren't done. A slow service must not keep a
 // node alive that can't trust its disk.
-import Base
-import Glibc
-import Logging
+package import ServerConfig
 import Synchronization
 
-final class FatalSignal: Sendable {
+package final class FatalSignal: Sendable {
     /// How long services may take to shut down gracefully.
     static let patienceMilliseconds: UInt32 = 600
 
@@ -18,7 +19,7 @@ final class FatalSignal: Sendable {
     private let end: @Sendable (ServerError) -> Void
 
     /// A separate thread calls `end` to exit the process, `patience` milliseconds after the first error.
-    init(
+    package init(
         logger: Logger, patience: UInt32 = FatalSignal.patienceMilliseconds,
         end: @escaping @Sendable (ServerError) -> Void = FatalSignal.endProcess
     ) {
@@ -29,7 +30,7 @@ final class FatalSignal: Sendable {
     }
 
     /// Reports a fatal error and returns at once. Only the first one counts.
-    func fail(_ error: ServerError) {
+    package func fail(_ error: ServerError) {
         let isFirst = watchdog.withLock { watchdog in
             guard watchdog == nil else { return false }
             watchdog = WorkerThread(name: "strata-end") { [patience, end] in

@@ -1,20 +1,26 @@
 // The first thing that happens when a node is told to stop: it tries to hand every group that it leads to a follower,
 // while all its listeners still serve. It comes last in the stack, because services stop in reverse order.
 import Cluster
-import Logging
+package import Logging
 import ServiceLifecycle
 
-struct HandoverService: Service {
+package struct HandoverService: Service {
     /// How long the handover waits without progress, in nanoseconds.
     static let patience: UInt64 = 200_000_000
     /// The time limit of the whole handover. The rest of `ServeCommand.shutdownMax` is for clients and files.
     static let waitMax = Duration.milliseconds(2500)
 
-    let gate: ServiceGate
+    package let gate: ServiceGate
     let runtime: NodeRuntime
     let logger: Logger
 
-    func run() async throws {
+    package init(gate: ServiceGate, runtime: NodeRuntime, logger: Logger) {
+        self.gate = gate
+        self.runtime = runtime
+        self.logger = logger
+    }
+
+    package func run() async throws {
         try? await gracefulShutdown()
         guard !Task.isCancelled, gate.isOpen else { return }
         let isComplete = await runtime.handOver()

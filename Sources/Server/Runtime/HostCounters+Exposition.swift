@@ -1,10 +1,10 @@
 // The host's own counters in the Prometheus text format.
 import Cluster
 import Synchronization
-import Telemetry
+package import Telemetry
 
 extension HostCounters {
-    func write(to text: inout PrometheusText) {
+    package func write(to text: inout PrometheusText) {
         func write(
             _ name: String, _ kind: PrometheusText.Kind, _ help: String, _ value: borrowing Atomic<UInt64>,
             scale: Double = 1

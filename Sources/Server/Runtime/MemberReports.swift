@@ -1,11 +1,14 @@
-// Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
-// and doesn't delay the others.
-import Cluster
+package import Cluster
 import Foundation
+package import FrontEndKit
 import GRPCCore
 import GRPCNIOTransportHTTP2
-import Raft
-import StrataClient
+// Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
+// and doesn't delay the others.
+import PeerNetworking
+package import Raft
+package import ServerConfig
+package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
@@ -44,7 +47,7 @@ extension MemberReport {
     }
 
     /// Computes each member's lag against the highest commit index that any member reports for each group.
-    static func reports(_ details: [NodeID: NodeDetails]) -> [NodeID: MemberReport] {
+    package static func reports(_ details: [NodeID: NodeDetails]) -> [NodeID: MemberReport] {
         var newest: [UInt64: UInt64] = [:]
         for (group, position) in details.values.flatMap(\.groups) {
             newest[group] = max(newest[group] ?? 0, position.committed)
@@ -76,14 +79,14 @@ extension ServiceGate: ClusterReports {
     var ownDetails: NodeDetails { NodeDetails(groups) }
 
     /// Describes this node, including its listeners and options.
-    func details(of configuration: ServerConfiguration) -> NodeDetails {
+    package func details(of configuration: ServerConfiguration) -> NodeDetails {
         var details = ownDetails
         details.listeners = Dictionary(configuration.toldAddresses.map { ($0.listener, $0.address) }) { $1 }
         details.runtimeOptions = Dictionary(configuration.runtimeOptions.labels.map { ($0.name, $0.value) }) { $1 }
         return details
     }
 
-    func reports(from members: [Member]) async -> [NodeID: MemberReport] {
+    package func reports(from members: [Member]) async -> [NodeID: MemberReport] {
         await MemberReport.collect(from: members, own: ownDetails, directory: directory)
     }
 }

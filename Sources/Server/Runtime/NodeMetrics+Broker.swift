@@ -1,14 +1,14 @@
 // Topics, partitions and their placement in the Prometheus text format. The number of per-topic series is bounded. Only
 // a partition's leader counts produced, stored and removed records, so sums over nodes give the cluster's totals.
-import Broker
+package import Broker
 import Synchronization
-import Telemetry
+package import Telemetry
 
 extension NodeMetrics {
     /// The label for all topics without their own series. It is not a valid topic name.
     static let otherTopics = "(other)"
 
-    static func write(_ statistics: BrokerStatistics, to text: inout PrometheusText) {
+    package static func write(_ statistics: BrokerStatistics, to text: inout PrometheusText) {
         writeTopics(statistics.topics, to: &text)
         let gauges: [(name: String, help: String, value: Int)] = [
             (
@@ -77,7 +77,7 @@ extension NodeMetrics {
         }
     }
 
-    static func write(_ removals: RemovalCounters, to text: inout PrometheusText) {
+    package static func write(_ removals: RemovalCounters, to text: inout PrometheusText) {
         let amounts = RemovalReason.allCases.map { (labels: [("reason", $0.rawValue)], amount: removals.amount($0)) }
         text.family(
             "strata_removed_records_total", .counter, "Old records removed from partitions that this node leads.")

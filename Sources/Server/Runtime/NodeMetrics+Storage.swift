@@ -1,10 +1,10 @@
 // The node's disk and the key-value store's files in the Prometheus text format.
-import FileIO
-import Storage
-import Telemetry
+package import FileIO
+package import Storage
+package import Telemetry
 
 extension NodeMetrics {
-    static func write(_ activity: StoreActivity, to text: inout PrometheusText) {
+    package static func write(_ activity: StoreActivity, to text: inout PrometheusText) {
         let readings: [(name: String, kind: PrometheusText.Kind, help: String, value: UInt64)] = [
             ("strata_store_file_bytes", .gauge, "Files of the key-value store.", activity.fileBytes),
             (
@@ -26,7 +26,7 @@ extension NodeMetrics {
         }
     }
 
-    static func write(_ space: DiskSpace, to text: inout PrometheusText) {
+    package static func write(_ space: DiskSpace, to text: inout PrometheusText) {
         text.family("strata_disk_free_bytes", .gauge, "Free space of the file system that holds the data folder.")
         text.sample("strata_disk_free_bytes", [], Double(space.freeBytes))
         text.family("strata_disk_size_bytes", .gauge, "Size of the file system that holds the data folder.")

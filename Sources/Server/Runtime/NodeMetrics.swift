@@ -1,15 +1,17 @@
+import Broker
+package import Cluster
+import CoreMetrics
 // A node's metrics. Instruments are created once, each with a help text. The states of groups are read from the status
 // table on each scrape.
-import Broker
-import Cluster
-import CoreMetrics
+package import FrontEndKit
 import GroupService
-import Logging
+package import Logging
 import Raft
+package import ServerConfig
 import Storage
 import Telemetry
 
-final class NodeMetrics: Sendable {
+package final class NodeMetrics: Sendable {
     private let registry = MetricsRegistry()
     private let logWrites: Histogram
     private let logSyncs: Telemetry.Counter
@@ -18,9 +20,9 @@ final class NodeMetrics: Sendable {
     private let connections: ConnectionGate?
     private let exposure: Exposure?
     /// The metrics of the front ends.
-    let requests: RequestMetrics
+    package let requests: RequestMetrics
 
-    init(
+    package init(
         runtimeOptions: RuntimeOptions, connections: ConnectionGate? = nil, exposure: Exposure? = nil,
         tracer: TraceFile? = nil,
         logger: Logger? = nil
@@ -49,7 +51,7 @@ final class NodeMetrics: Sendable {
     }
 
     /// The node's metrics, except those of `Authenticator`, in the Prometheus text format 0.0.4.
-    func exposition(gate: ServiceGate, host: HostCounters, diagnostics: Diagnostics) -> String {
+    package func exposition(gate: ServiceGate, host: HostCounters, diagnostics: Diagnostics) -> String {
         var text = PrometheusText()
         let status = gate.status()
         text.family("strata_node_info", .gauge, "Who this node is and the value of each option; always 1.")

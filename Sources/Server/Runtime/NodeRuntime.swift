@@ -1,22 +1,23 @@
-// The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
-// thread. They connect the engine, which never waits, to the disk, the clock and the peers.
-import AccessControl
+package import AccessControl
 import Base
-import Broker
-import Cluster
+package import Broker
+package import Cluster
 import Dispatch
-import FileIO
+package import FileIO
 import Foundation
 import GroupService
 import KeyValue
-import Logging
+package import Logging
+// The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
+// thread. They connect the engine, which never waits, to the disk, the clock and the peers.
+import PeerNetworking
 import Raft
 import ReplicatedStore
-import Storage
-import StrataNode
+package import Storage
+package import StrataNode
 import Synchronization
 
-final class NodeRuntime: Sendable {
+package final class NodeRuntime: Sendable {
     /// Log writers; groups are spread over them.
     static let storageThreads = 2
     static let readThreads = 2
@@ -26,7 +27,7 @@ final class NodeRuntime: Sendable {
     /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
 
-    let inbox: HostInbox
+    package let inbox: HostInbox
     let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
     /// Reads log entries for followers and for apply, separately from clients' reads.
     private let fetching = BlockingPool(name: "strata-fetch", threads: 1)
@@ -50,7 +51,7 @@ final class NodeRuntime: Sendable {
     private let logger: Logger
     private let metrics: NodeMetrics
 
-    init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem) {
+    package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem) {
         let wakeup = Wakeup()
         let inbox = HostInbox(diagnostics: DiagnosticsLog(logger: logger).diagnostics) { wakeup.wake() }
         self.wakeup = wakeup
@@ -65,25 +66,25 @@ final class NodeRuntime: Sendable {
     }
 
     /// The parts of a running node that other threads may use.
-    struct Services: Sendable {
+    package struct Services: Sendable {
         var keyValue: any KeyValueService
         var broker: any BrokerService
-        var topics: any TopicAdministration
+        package var topics: any TopicAdministration
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration
-        var access: any AccessService
-        var status: NodeStatusReader
+        package var access: any AccessService
+        package var status: NodeStatusReader
         var statuses: StatusTable
         var topicTable: TopicTable
         var stateHash: any StateHashService
         var backups: any BackupService
         /// Nil while the key-value group is out of service because its files can't be opened.
-        var store: (any KeyValueStore)?
+        package var store: (any KeyValueStore)?
         var snapshots: SnapshotCounters
         /// Collects the current statistics of the node's topics.
-        var brokerStatistics: @Sendable () -> BrokerStatistics
+        package var brokerStatistics: @Sendable () -> BrokerStatistics
         var removals: RemovalCounters
-        var disk: DiskWatermark
+        package var disk: DiskWatermark
     }
 
     /// Opens a node on its own thread and runs it there until ``stop()``.
@@ -138,7 +139,7 @@ final class NodeRuntime: Sendable {
     }
 
     /// Tells the runtime's threads to stop, and waits a limited time for them.
-    func stop() {
+    package func stop() {
         stopping.store(true, ordering: .sequentiallyConsistent)
         wakeup.wake()
         stateHash.withLock { $0 }?.stop()

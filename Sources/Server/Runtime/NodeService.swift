@@ -1,29 +1,49 @@
-// The node as a service: forms or joins its cluster, runs until it is told to stop or its storage fails, and ends in
-// order. Owns the data folder's lock for as long as anything may write there.
 import Base
 import Cluster
-import FileIO
-import Logging
+package import FileIO
+package import Logging
+// The node as a service: forms or joins its cluster, runs until it is told to stop or its storage fails, and ends in
+// order. Owns the data folder's lock for as long as anything may write there.
+package import PeerNetworking
 import PosixIO
 import Raft
+package import ServerConfig
 import ServiceLifecycle
 import Storage
 import StrataNode
 
-struct NodeService: Service {
-    let configuration: ServerConfiguration
+package struct NodeService: Service {
+    package let configuration: ServerConfiguration
     let folder: DataFolder
-    let starts: StartRecord
-    let directory: PeerDirectory
+    package let starts: StartRecord
+    package let directory: PeerDirectory
     let runtime: NodeRuntime
-    let transport: PeerNetwork
-    let gate: ServiceGate
-    let fileSystem: any FileSystem
-    let runtimeOptions: RuntimeOptions
+    package let transport: PeerNetwork
+    package let gate: ServiceGate
+    package let fileSystem: any FileSystem
+    package let runtimeOptions: RuntimeOptions
     let fatal: FatalSignal
     let logger: Logger
 
-    func run() async throws {
+    package init(
+        configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, directory: PeerDirectory,
+        runtime: NodeRuntime, transport: PeerNetwork, gate: ServiceGate, fileSystem: any FileSystem,
+        runtimeOptions: RuntimeOptions, fatal: FatalSignal, logger: Logger
+    ) {
+        self.configuration = configuration
+        self.folder = folder
+        self.starts = starts
+        self.directory = directory
+        self.runtime = runtime
+        self.transport = transport
+        self.gate = gate
+        self.fileSystem = fileSystem
+        self.runtimeOptions = runtimeOptions
+        self.fatal = fatal
+        self.logger = logger
+    }
+
+    package func run() async throws {
         let failure = await withTaskGroup(of: ServerError?.self) { group in
             group.addTask {
                 await transport.run(addresses: configuration.peers, named: configuration.peerNames)

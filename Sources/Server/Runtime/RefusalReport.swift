@@ -1,15 +1,21 @@
 // Periodically logs one line that counts the requests that the node could not serve, over all protocols. It uses
 // existing counters, so it adds no cost to requests. The reasons are in nearby log lines and in the clients' answers.
-import Logging
+package import FrontEndKit
+package import Logging
 import ServiceLifecycle
 
-struct RefusalReport: Service {
+package struct RefusalReport: Service {
     static let interval = Duration.seconds(10)
 
-    let requests: RequestMetrics
+    package let requests: RequestMetrics
     let logger: Logger
 
-    func run() async throws {
+    package init(requests: RequestMetrics, logger: Logger) {
+        self.requests = requests
+        self.logger = logger
+    }
+
+    package func run() async throws {
         try? await cancelWhenGracefulShutdown {
             var before = requests.unserved
             while true {
@@ -24,7 +30,7 @@ struct RefusalReport: Service {
     }
 
     /// Describes the increase, as "12 Put over http, 3 Produce over grpc"; nil if there is none.
-    static func sentence(_ before: [String: UInt64], _ now: [String: UInt64]) -> String? {
+    package static func sentence(_ before: [String: UInt64], _ now: [String: UInt64]) -> String? {
         let new = now.map { (name: $0.key, count: $0.value - min($0.value, before[$0.key] ?? 0)) }
             .filter { $0.count > 0 }
             .sorted { ($1.count, $0.name) < ($0.count, $1.name) }

@@ -1,20 +1,32 @@
+import Configuration
+package import Logging
 // Reloads the configuration on SIGHUP and applies the reloadable settings. Other changes, and an invalid file, are only
 // logged: a running node never stops because of its configuration file.
-import Configuration
-import Logging
+package import ServerConfig
 import ServiceLifecycle
 import UnixSignals
 
-struct ReloadService: Service {
-    let sources: SettingSources
+package struct ReloadService: Service {
+    package let sources: SettingSources
     /// The settings at the node's start.
     let started: EffectiveSettings
     /// The configuration of the running node.
-    let node: ServerConfiguration
+    package let node: ServerConfiguration
     let level: LogLevelControl
     let logger: Logger
 
-    func run() async throws {
+    package init(
+        sources: SettingSources, started: EffectiveSettings, node: ServerConfiguration, level: LogLevelControl,
+        logger: Logger
+    ) {
+        self.sources = sources
+        self.started = started
+        self.node = node
+        self.level = level
+        self.logger = logger
+    }
+
+    package func run() async throws {
         var running = started
         for await _ in await UnixSignalsSequence(trapping: .sighup).cancelOnGracefulShutdown() {
             running = reload(from: running)

@@ -1,17 +1,17 @@
 // Forwards consumer group requests to the node, or refuses them until it has started.
-import Cluster
-import ConsumerGroups
-import GroupService
+package import Cluster
+package import ConsumerGroups
+package import GroupService
 
 extension ServiceGate: ConsumerGroupService {
-    func heartbeat(
+    package func heartbeat(
         _ heartbeat: GroupHeartbeat, completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
     ) {
         guard let current else { return completion(.failure(notYet)) }
         current.consumerGroups.heartbeat(heartbeat, completion: completion)
     }
 
-    func leave(
+    package func leave(
         _ member: GroupMemberName, instanceID: String?, comesBack: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -19,34 +19,38 @@ extension ServiceGate: ConsumerGroupService {
         current.consumerGroups.leave(member, instanceID: instanceID, comesBack: comesBack, completion: completion)
     }
 
-    func commit(_ commits: [NamedCommit], completion: @escaping @Sendable ([Result<Void, RequestError>]) -> Void) {
+    package func commit(
+        _ commits: [NamedCommit], completion: @escaping @Sendable ([Result<Void, RequestError>]) -> Void
+    ) {
         guard let current else { return completion(commits.map { _ in .failure(notYet) }) }
         current.consumerGroups.commit(commits, completion: completion)
     }
 
-    func offsets(
+    package func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
         guard let current else { return completion(.failure(notYet)) }
         current.consumerGroups.offsets(of: group, completion: completion)
     }
 
-    func describe(_ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void) {
+    package func describe(
+        _ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void
+    ) {
         guard let current else { return completion(.failure(notYet)) }
         current.consumerGroups.describe(group, completion: completion)
     }
 
-    func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
+    package func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }
         current.consumerGroups.list(completion: completion)
     }
 
-    func delete(_ group: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+    package func delete(_ group: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }
         current.consumerGroups.delete(group, completion: completion)
     }
 
-    func setOffsets(
+    package func setOffsets(
         _ offsets: [NamedOffset], of group: String,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -54,7 +58,7 @@ extension ServiceGate: ConsumerGroupService {
         current.consumerGroups.setOffsets(offsets, of: group, completion: completion)
     }
 
-    func topicName(_ id: UInt64) -> String? { current?.consumerGroups.topicName(id) }
+    package func topicName(_ id: UInt64) -> String? { current?.consumerGroups.topicName(id) }
 
     /// How far consumer groups are behind, for metrics.
     var consumerLags: [GroupLag] { current?.consumerGroups.lags ?? [] }

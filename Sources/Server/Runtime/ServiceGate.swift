@@ -1,43 +1,45 @@
+package import AccessControl
+package import Broker
+package import Cluster
+import FrontEndKit
+package import KeyValue
 // Forwards the front ends' requests to the node's services. While the cluster is forming or the node is starting, it
 // reports the status itself. Other requests fail as unavailable, which guarantees that nothing was written.
-import AccessControl
-import Broker
-import Cluster
-import KeyValue
+package import PeerNetworking
 import Storage
 import StrataNode
 import Synchronization
 
-final class ServiceGate: Sendable {
+package final class ServiceGate: Sendable {
     private let services = Mutex<NodeRuntime.Services?>(nil)
-    let directory: PeerDirectory
+    package let directory: PeerDirectory
     /// Whether the node checks credentials. It is then not ready before it knows the users.
     private let needsUsers: Bool
 
-    init(directory: PeerDirectory, needsUsers: Bool = false) {
+    package init(directory: PeerDirectory, needsUsers: Bool = false) {
         self.needsUsers = needsUsers
         self.directory = directory
     }
 
-    func open(_ services: NodeRuntime.Services) {
+    package func open(_ services: NodeRuntime.Services) {
         self.services.withLock { $0 = services }
     }
 
     /// The node behind the gate has started.
     var isOpen: Bool { current != nil }
 
-    var current: NodeRuntime.Services? { services.withLock { $0 } }
+    package var current: NodeRuntime.Services? { services.withLock { $0 } }
 
     /// Avoids copying all of `Services`, because a secured node reads this on every request.
-    var access: (any AccessService)? { services.withLock { $0?.access } }
+    package var access: (any AccessService)? { services.withLock { $0?.access } }
 
-    var notYet: RequestError {
+    package var notYet: RequestError {
         .unavailable(directory.cluster == nil ? directory.formingSentence : "the node is starting")
     }
 }
 
 extension ServiceGate: KeyValueService {
-    func write(
+    package func write(
         _ write: KeyValueWrite, session: WriteSequence?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
@@ -45,21 +47,24 @@ extension ServiceGate: KeyValueService {
         current.keyValue.write(write, session: session, completion: completion)
     }
 
-    func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
         openSession(of: nil, completion: completion)
     }
 
-    func openSession(of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func openSession(
+        of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
         guard let current else { return completion(.failure(notYet)) }
         current.keyValue.openSession(of: owner, completion: completion)
     }
 
-    func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
+    {
         guard let current else { return completion(.failure(notYet)) }
         current.keyValue.closeSession(client, completion: completion)
     }
 
-    func get(
+    package func get(
         key: [UInt8], consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
     ) {
@@ -69,19 +74,19 @@ extension ServiceGate: KeyValueService {
 }
 
 extension ServiceGate: BrokerService {
-    func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
+    package func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }
         current.broker.initProducer(completion: completion)
     }
 
-    func createTopic(
+    package func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         guard let current else { return completion(.failure(notYet)) }
         current.broker.createTopic(topic, ifNotExists: ifNotExists, completion: completion)
     }
 
-    func produce(
+    package func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
@@ -90,7 +95,7 @@ extension ServiceGate: BrokerService {
             topic: topic, partition: partition, batch: batch, acks: acks, completion: completion)
     }
 
-    func fetch(
+    package func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
@@ -100,7 +105,7 @@ extension ServiceGate: BrokerService {
             waitMilliseconds: waitMilliseconds, completion: completion)
     }
 
-    func produce(
+    package func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
@@ -110,7 +115,7 @@ extension ServiceGate: BrokerService {
             completion: completion)
     }
 
-    func offsets(
+    package func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
@@ -118,7 +123,7 @@ extension ServiceGate: BrokerService {
         current.broker.offsets(topic: topic, partition: partition, completion: completion)
     }
 
-    func fetch(
+    package func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
@@ -128,7 +133,7 @@ extension ServiceGate: BrokerService {
             waitMilliseconds: waitMilliseconds, from: replica, completion: completion)
     }
 
-    func offsets(
+    package func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
@@ -136,7 +141,7 @@ extension ServiceGate: BrokerService {
         current.broker.offsets(topic: topic, partition: partition, from: replica, completion: completion)
     }
 
-    func describe(
+    package func describe(
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
     ) {
@@ -144,7 +149,7 @@ extension ServiceGate: BrokerService {
         current.broker.describe(topics: topics, waitMilliseconds: waitMilliseconds, completion: completion)
     }
 
-    func describe() -> ClusterDescription {
+    package func describe() -> ClusterDescription {
         if let current { return current.broker.describe() }
         return ClusterDescription(
             clusterID: directory.cluster?.id ?? "", members: directory.view.members.map(\.memberAddress),
@@ -153,19 +158,19 @@ extension ServiceGate: BrokerService {
 }
 
 extension ServiceGate: TopicAdministration {
-    func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+    package func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }
         current.topics.deleteTopic(name, completion: completion)
     }
 
-    func addPartitions(
+    package func addPartitions(
         to name: String, count: UInt32, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         guard let current else { return completion(.failure(notYet)) }
         current.topics.addPartitions(to: name, count: count, completion: completion)
     }
 
-    func changeTopic(
+    package func changeTopic(
         _ name: String, replicationFactor: UInt32, settings: [TopicSettings.Change],
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -174,7 +179,7 @@ extension ServiceGate: TopicAdministration {
             name, replicationFactor: replicationFactor, settings: settings, completion: completion)
     }
 
-    func deleteRecords(
+    package func deleteRecords(
         topic: String, partition: UInt32, before offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
@@ -182,7 +187,7 @@ extension ServiceGate: TopicAdministration {
         current.topics.deleteRecords(topic: topic, partition: partition, before: offset, completion: completion)
     }
 
-    func place(
+    package func place(
         topic: String, partition: UInt32, on nodes: [String], isDryRun: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -191,24 +196,27 @@ extension ServiceGate: TopicAdministration {
             topic: topic, partition: partition, on: nodes, isDryRun: isDryRun, completion: completion)
     }
 
-    func balance(isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void) {
+    package func balance(isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void)
+    {
         guard let current else { return completion(.failure(notYet)) }
         current.topics.balance(isDryRun: isDryRun, completion: completion)
     }
 }
 
 extension ServiceGate: ClusterAdministration {
-    func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
+    package func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }
         current.administration.overview(completion: completion)
     }
 
-    func change(_ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func change(
+        _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
         guard let current else { return completion(.failure(notYet)) }
         current.administration.change(command, completion: completion)
     }
 
-    func transfer(
+    package func transfer(
         group: GroupID?, to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
     ) {
         guard let current else { return completion(.failure(notYet)) }
@@ -217,11 +225,11 @@ extension ServiceGate: ClusterAdministration {
 }
 
 extension ServiceGate: ClusterApplicants {
-    var applicants: [Member] { directory.applicants }
+    package var applicants: [Member] { directory.applicants }
 }
 
 extension ServiceGate: NodeStatusService {
-    func status() -> NodeStatus {
+    package func status() -> NodeStatus {
         if let current {
             var status = current.status.status()
             if needsUsers, status.isHealthy, current.access.accessTable() == nil {
@@ -255,10 +263,10 @@ extension ServiceGate {
     var storeMemory: StoreMemory? { current?.store?.memory }
 
     /// The states of this node's groups; empty until the node is open.
-    var groups: [(group: GroupID, status: GroupStatus)] { current?.statuses.all ?? [] }
+    package var groups: [(group: GroupID, status: GroupStatus)] { current?.statuses.all ?? [] }
 
     /// Groups that are out of service on this node.
-    var outages: [GroupOutage] { current?.statuses.outages ?? [] }
+    package var outages: [GroupOutage] { current?.statuses.outages ?? [] }
 
     /// Nil until the node is open.
     var snapshots: SnapshotCounters? { current?.snapshots }

@@ -1,5 +1,6 @@
+@testable import FrontEndKit
 // JSON from strangers and operators: the reader alone, the fields of a request's body, a configuration file.
-@testable import Server
+@testable import ServerConfig
 
 func jsonTargets() -> [FuzzTarget] {
     [

@@ -10,7 +10,9 @@ import StrataNode
 import StrataProtocol
 import SwiftProtobuf
 
-@testable import Server
+@testable import HTTPFrontEnd
+@testable import PeerNetworking
+@testable import RESPFrontEnd
 
 func serverTargets() -> [FuzzTarget] {
     [

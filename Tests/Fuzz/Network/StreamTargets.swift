@@ -9,7 +9,7 @@ import SwiftProtobuf
 import Synchronization
 
 @testable import Cluster
-@testable import Server
+@testable import PeerNetworking
 
 func streamTargets() -> [FuzzTarget] {
     [

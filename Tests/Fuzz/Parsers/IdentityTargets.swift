@@ -7,7 +7,7 @@ import SegmentedLog
 import SimulatedIO
 import StrataNode
 
-@testable import Server
+@testable import ServerConfig
 
 func identityTargets(_ corpus: Corpus) throws -> [FuzzTarget] {
     let log = try corpus.load("SegmentedLog").filter { $0.name.hasSuffix(".log") || $0.name.hasSuffix(".index") }

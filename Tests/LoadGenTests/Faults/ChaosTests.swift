@@ -6,7 +6,10 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabScenarios
+@testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct ChaosTests {
     @Test func aSeedPlansTheSameFaultsAgain() {

@@ -4,7 +4,8 @@ import Glibc
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LoadCore
 
 @Suite(.serialized) struct FaultProxyTests {
     /// A proxy between two ends: node 0 calls node 1.

@@ -5,7 +5,10 @@ import LabKit
 import Synchronization
 import Testing
 
-@testable import LoadGen
+@testable import LabCluster
+@testable import LabScenarios
+@testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct UnavailabilityTests {
     private static let second: UInt64 = 1_000_000_000

@@ -6,7 +6,9 @@ import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import LoadGen
+@testable import LabComparison
+@testable import LabScenarios
+@testable import LoadCore
 
 /// Each call takes an eighth of a second.
 private final class TimedStore: Sendable {

@@ -5,7 +5,11 @@ import Foundation
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabComparison
+@testable import LabScenarios
+@testable import LoadCore
+@testable import LoadGenCommands
+@testable import StorageLab
 
 private func parse(_ text: String) -> RESPParse {
     // The reply's payload points into the bytes, so they stay for the length of the test.

@@ -2,7 +2,8 @@
 import LabKit
 import Testing
 
-@testable import LoadGen
+@testable import LabScenarios
+@testable import LoadCore
 
 @Suite struct RateSearchTests {
     /// - Parameter isSustained: says whether a rate is sustained in the n-th trial.

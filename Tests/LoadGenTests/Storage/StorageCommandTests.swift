@@ -8,7 +8,9 @@ import Memory
 import Storage
 import Testing
 
-@testable import LoadGen
+@testable import LoadCore
+@testable import LoadGenCommands
+@testable import StorageLab
 
 struct StorageCommandTests {
     private func parse(_ line: String) throws -> StorageCommand {

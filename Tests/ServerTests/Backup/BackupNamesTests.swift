@@ -7,7 +7,8 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import ServerCommands
+@testable import ServerConfig
 
 /// Answers each request with a summary that lists one empty file.
 private struct OneEmptyFile: Strata_V1_Backup.SimpleServiceProtocol {

@@ -4,33 +4,36 @@ import CommandOptions
 import Foundation
 import Testing
 
-@testable import Server
+@testable import ServerCommands
+@testable import ServerConfig
+@testable import ServerProgram
 
 @Suite struct CommandOptionsTests {
     @Test func everyOptionTakesOneDash() throws {
         func check(_ command: any ParsableCommand.Type, path: [String]) -> Int {
-            let usage = Server.helpMessage(for: command, columns: 400)
+            let usage = ServerCommand.helpMessage(for: command, columns: 400)
             let names = usage.split(separator: "\n").filter { $0.hasPrefix("  --") }.compactMap {
                 $0.split { " ,/".contains($0) }.first.map(String.init)
             }
             for name in names {
-                #expect(SingleDash.normalise(path + [String(name.dropFirst())], for: Server.self) == path + [name])
+                #expect(
+                    SingleDash.normalise(path + [String(name.dropFirst())], for: ServerCommand.self) == path + [name])
             }
             return command.configuration.subcommands.reduce(names.count) {
                 $0 + check($1, path: path + [$1._commandName])
             }
         }
-        #expect(check(Server.self, path: []) > Setting.all.count)
+        #expect(check(ServerCommand.self, path: []) > Setting.all.count)
     }
 
     @Test func everySettingHasAFlag() throws {
-        let help = Server.helpMessage(for: ServeCommand.self, columns: 200)
+        let help = ServerCommand.helpMessage(for: ServeCommand.self, columns: 200)
         for setting in Setting.all { #expect(help.contains(setting.flag), "\(setting.flag)") }
     }
 
     @Test func theVersionIsAsked() throws {
         #expect(StrataVersion.sentence.hasPrefix("strata "))
-        #expect(Server.configuration.version == StrataVersion.sentence)
+        #expect(ServerCommand.configuration.version == StrataVersion.sentence)
     }
 
     @Test func messagesMayLookLikeOptions() throws {
@@ -82,7 +85,7 @@ import Testing
 
     @Test func topicsAreChangedInWords() throws {
         func parse(_ line: String) throws -> any ParsableCommand {
-            try Server.parseAsRoot(line.split(separator: " ").map(String.init))
+            try ServerCommand.parseAsRoot(line.split(separator: " ").map(String.init))
         }
         let create = try #require(
             try parse("topics create t --partitions 12 --replication-factor 3 --set retention.ms=1000 --set a=")

@@ -1,7 +1,7 @@
 // Parsing of addresses as people type them, and the errors for invalid ones.
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct ListenAddressTests {
     @Test(arguments: [

@@ -3,7 +3,8 @@ import Foundation
 import StrataClient
 import Testing
 
-@testable import Server
+@testable import ServerCommands
+@testable import ServerConfig
 
 @Suite struct RecordFormatTests {
     private func line(_ format: RecordFormat, _ record: IncomingRecord) -> String {

@@ -3,7 +3,7 @@ import Configuration
 import FaultyIO
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct ServerConfigurationTests {
     private func configuration(_ values: [String: String]) throws -> ServerConfiguration {

@@ -7,7 +7,8 @@ import Foundation
 import Logging
 import Testing
 
-@testable import Server
+@testable import ServerCommands
+@testable import ServerConfig
 
 @Suite struct SettingSourcesTests {
     private func file(_ text: String, isYAML: Bool = false) throws -> ServerConfiguration {

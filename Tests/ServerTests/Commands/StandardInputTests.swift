@@ -2,7 +2,7 @@
 import Foundation
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct StandardInputTests {
     private func lines(_ chunks: [String]) async throws -> [String] {

@@ -4,7 +4,8 @@ import NIOEmbedded
 import NIOSSL
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import ServerConfig
 
 @Suite struct ConnectionGateTests {
     /// Stands in for the socket, and counts how often it is asked to read.

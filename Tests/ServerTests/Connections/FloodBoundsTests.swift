@@ -5,7 +5,10 @@ import NIOHTTP1
 import NIOHTTP2
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import GRPCFrontEnd
+@testable import HTTPFrontEnd
+@testable import ServerConfig
 
 @Suite struct FloodBoundsTests {
     private func stranger(_ id: UInt64) -> AcceptedConnection {

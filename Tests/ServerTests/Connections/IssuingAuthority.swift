@@ -5,7 +5,8 @@ import SwiftASN1
 import TestSupport
 import X509
 
-@testable import Server
+@testable import FrontEndKit
+@testable import ServerConfig
 
 struct IssuingAuthority {
     private let folder: TemporaryFolder

@@ -4,7 +4,8 @@ import NIOEmbedded
 import NIOHTTP1
 import Testing
 
-@testable import Server
+@testable import HTTPFrontEnd
+@testable import RESPFrontEnd
 
 /// A socket whose writes stay pending until the client reads. It records closes.
 private final class FullSocket: ChannelOutboundHandler {

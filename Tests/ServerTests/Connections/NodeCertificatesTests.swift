@@ -3,7 +3,8 @@ import ArgumentParser
 import Foundation
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import ServerConfig
 
 @Suite struct NodeCertificatesTests {
     private let authority: IssuingAuthority

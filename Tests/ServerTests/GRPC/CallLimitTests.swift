@@ -1,7 +1,7 @@
 // The server must announce its limit of concurrent calls per connection, or clients assume that there is none.
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
 
 @Suite struct CallLimitTests {
     /// The identifier of this HTTP/2 setting (RFC 9113 §6.5.2).

@@ -13,7 +13,9 @@ import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import GRPCFrontEnd
+@testable import ServerConfig
 
 @Suite struct ConsumeStreamTests {
     private typealias Client = Strata_V1_LogBroker.Client<LoopbackTransport>

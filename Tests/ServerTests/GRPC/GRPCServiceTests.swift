@@ -12,7 +12,9 @@ import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import GRPCFrontEnd
+@testable import ServerConfig
 
 typealias LoopbackTransport = HTTP2ClientTransport.Posix
 

@@ -10,7 +10,8 @@ import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
+@testable import ServerConfig
 
 /// One coordinator without a log; the only topic is `events`, with two partitions.
 private final class FakeGroups: ConsumerGroupService {

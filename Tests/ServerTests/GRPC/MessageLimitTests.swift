@@ -11,7 +11,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
 
 @Suite struct MessageLimitTests {
     private func expectLimit(_ error: RPCError?) {

@@ -8,7 +8,8 @@ import SwiftProtobuf
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
+@testable import ServerConfig
 
 @Suite struct ProduceStreamTests {
     private static func request(_ id: UInt64) -> Strata_V1_ProduceRequest {

@@ -6,7 +6,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
 
 @Suite struct ReadingStartTests {
     private typealias Client = Strata_V1_LogBroker.Client<LoopbackTransport>

@@ -8,7 +8,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
 
 @Suite struct StandardServicesTests {
     private typealias Question = Grpc_Reflection_V1_ServerReflectionRequest

@@ -8,7 +8,8 @@ import Storage
 import Telemetry
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import WebConsole
 
 @Suite struct ConsoleTests {
     @Test func streamsAreBoundedAndStalledReadersAreClosed() {

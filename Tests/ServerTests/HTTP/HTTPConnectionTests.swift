@@ -9,7 +9,9 @@ import ServiceLifecycle
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import HTTPFrontEnd
+@testable import ServerConfig
 
 @Suite struct HTTPConnectionTests {
     /// Runs a test against a listener of its own.

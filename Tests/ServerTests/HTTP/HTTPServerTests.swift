@@ -11,7 +11,9 @@ import Synchronization
 import Telemetry
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import HTTPFrontEnd
+@testable import ServerConfig
 
 @Suite struct HTTPServerTests {
     struct Answer: Equatable {

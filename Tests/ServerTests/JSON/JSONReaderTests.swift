@@ -2,7 +2,7 @@
 import Foundation
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct JSONReaderTests {
     private func read(_ text: String) throws(JSONFailure) -> JSONValue { try JSONReader.read(Array(text.utf8)) }

@@ -14,7 +14,9 @@ import Testing
 import X509
 
 @testable import Cluster
-@testable import Server
+@testable import FrontEndKit
+@testable import PeerNetworking
+@testable import ServerConfig
 
 @Suite(.timeLimit(.minutes(1))) struct EncryptedLaneTests {
     private let members = ["a", "b", "c"].map { Member(name: $0, incarnation: $0, address: "\($0):1") }

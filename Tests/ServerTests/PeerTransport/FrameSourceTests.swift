@@ -4,7 +4,7 @@ import NIOCore
 import Testing
 
 @testable import Cluster
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct FrameSourceTests {
     /// A finite stream that records the largest buffer it was asked to fill.

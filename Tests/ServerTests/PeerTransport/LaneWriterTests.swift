@@ -7,7 +7,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct LaneWriterTests {
     private final class Received: Sendable {

@@ -4,7 +4,7 @@ import Foundation
 import StrataProtocol
 import Testing
 
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct PeerDirectoryTests {
     private static func member(_ name: String, incarnation: String? = nil, at address: String? = nil) -> Member {

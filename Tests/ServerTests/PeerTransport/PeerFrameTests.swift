@@ -5,7 +5,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct PeerFrameTests {
     private let frames: [[UInt8]] = [[1, 2, 3], [], Array(repeating: 7, count: 1000), [9]]

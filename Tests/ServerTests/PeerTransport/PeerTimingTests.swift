@@ -5,7 +5,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct PeerTimingTests {
     private func identity(_ heartbeat: UInt32, _ election: UInt32) -> Strata_V1_PeerIdentity {

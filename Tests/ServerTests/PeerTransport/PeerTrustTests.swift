@@ -4,7 +4,9 @@ import Raft
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import PeerNetworking
+@testable import ServerConfig
 
 @Suite struct PeerTrustTests {
     private let a = Member(name: "a", incarnation: "1", address: "a:1")

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct RefusedPeersTests {
     @Test func aRefusalThatRepeatsIsWrittenMoreAndMoreSeldom() {

@@ -8,7 +8,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct SnapshotLaneTests {
     private final class Log: Sendable {

@@ -5,7 +5,7 @@ import SegmentedLog
 import Testing
 
 @testable import Cluster
-@testable import Server
+@testable import PeerNetworking
 
 @Suite struct WaitingBatchesTests {
     private static func batch(_ kinds: [(Message.Kind, UInt64)], context: UInt64 = 0) -> [UInt8] {

@@ -3,7 +3,7 @@ import Base
 import NIOCore
 import Testing
 
-@testable import Server
+@testable import RESPFrontEnd
 
 @Suite struct RESPParserTests {
     private static func take(_ parser: inout RESPParser, into commands: inout [[[UInt8]]]) throws(RESPProtocolError) {

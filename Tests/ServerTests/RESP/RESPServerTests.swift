@@ -6,7 +6,9 @@ import NIOPosix
 import Telemetry
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import RESPFrontEnd
+@testable import ServerConfig
 
 @Suite struct RESPServerTests {
     /// Runs a test against a listener of its own.

@@ -6,7 +6,8 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import RESPFrontEnd
 
 @Suite struct AcceptPauseTests {
     private final class Reports: Sendable {

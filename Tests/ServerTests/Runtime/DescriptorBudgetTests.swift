@@ -3,7 +3,7 @@ import Foundation
 import StrataNode
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct DescriptorBudgetTests {
     @Test func aQuarterOfTheDescriptorsIsKeptForOthers() {

@@ -3,7 +3,7 @@ import Logging
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import ServerRuntime
 
 @Suite struct FatalSignalTests {
     @Test func theFirstReasonEndsTheProcessWhoeverStillWaits() async {

@@ -1,7 +1,7 @@
 import Base
 import Testing
 
-@testable import Server
+@testable import ServerRuntime
 
 @Suite struct MaintenanceWatchTests {
     /// The host asks on every tick for the node's lifetime. The test's thread has the same stack size as the host's.

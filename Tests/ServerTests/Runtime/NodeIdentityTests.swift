@@ -7,7 +7,7 @@ import Raft
 import SimulatedIO
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct NodeIdentityTests {
     private static let path = "data/node/node.json"

@@ -6,7 +6,8 @@ import Logging
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import ServerConfig
+@testable import ServerRuntime
 
 /// What a node would have written to its log.
 final class LoggedLines: Sendable {

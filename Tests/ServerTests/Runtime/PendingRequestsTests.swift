@@ -4,7 +4,7 @@ import NIOPosix
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
 
 @Suite struct PendingRequestsTests {
     private let pending = PendingRequests(group: MultiThreadedEventLoopGroup.singleton)

@@ -5,7 +5,7 @@ import Raft
 import SimulatedIO
 import Testing
 
-@testable import Server
+@testable import ServerConfig
 
 @Suite struct StartRecordTests {
     private static let path = "data/node/starts.json"

@@ -12,7 +12,9 @@ import StrataNode
 import Synchronization
 import Testing
 
-@testable import Server
+@testable import PeerNetworking
+@testable import ServerConfig
+@testable import ServerRuntime
 
 @Suite struct WaitingConsumersTests {
     /// A disk that blocks the creation of the store's tables until the test releases it.

@@ -6,7 +6,9 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import HTTPFrontEnd
+@testable import ServerConfig
 
 /// A table in which `ada`, with the password `secret` and a token, may use the keys `a/*` and the topic `orders`.
 final class FakeUsers: Sendable {

@@ -7,7 +7,8 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
-@testable import Server
+@testable import GRPCFrontEnd
+@testable import RESPFrontEnd
 
 @Suite struct FrontEndAccessTests {
     @Test func everyMethodHasARule() throws {

@@ -8,7 +8,9 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import HTTPFrontEnd
+@testable import ServerConfig
 
 @Suite struct UserRoutesTests {
     private final class Users: AccessService {

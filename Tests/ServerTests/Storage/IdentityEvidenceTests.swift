@@ -6,7 +6,8 @@ import PosixIO
 import TestSupport
 import Testing
 
-@testable import Server
+@testable import ServerCommands
+@testable import ServerConfig
 
 @Suite struct IdentityEvidenceTests {
     private let folder: TemporaryFolder

@@ -11,7 +11,8 @@ import StrataNode
 import TestSupport
 import Testing
 
-@testable import Server
+@testable import ServerCommands
+@testable import ServerConfig
 
 @Suite struct MemberListEvidenceTests {
     private let folder: TemporaryFolder

@@ -3,7 +3,8 @@ import Foundation
 import Testing
 import Tracing
 
-@testable import Server
+@testable import FrontEndKit
+@testable import ServerConfig
 
 /// A trace file in a folder of its own, for the length of `body`.
 /// - Returns: the spans that were written, in the order of their ends.

@@ -1,6 +1,7 @@
-// Converts handshakes between the engine's types and protobuf, and validates them.
-import Cluster
+package import Cluster
 import Raft
+// Converts handshakes between the engine's types and protobuf, and validates them.
+import ServerConfig
 import StrataProtocol
 import SwiftProtobuf
 
@@ -32,7 +33,7 @@ extension Strata_V1_PeerIdentity {
         electionMilliseconds = UInt32(clamping: directory.timing.electionMilliseconds)
     }
 
-    var view: PeerView {
+    package var view: PeerView {
         var view = PeerView(
             member: Member(id: NodeID(raftID), name: nodeID, incarnation: incarnation, address: address),
             clusterID: clusterID.isEmpty ? nil : clusterID, members: members.map(\.member),
@@ -102,7 +103,7 @@ extension Strata_V1_PeerMember {
         address = member.address
     }
 
-    var member: Member {
+    package var member: Member {
         Member(id: NodeID(raftID), name: nodeID, incarnation: incarnation, address: address)
     }
 }

@@ -1,22 +1,25 @@
+import Base
+package import Cluster
 // The receiving side of the gRPC peer transport: admits peers by their identity and posts their messages to the host. A
 // stranger gets a refusal that names no member, and its messages never reach the host; the log has the reason. Each
 // call checks its connection's certificate here, because no interceptor guards this service.
-import Base
-import Cluster
+package import FrontEndKit
 import GRPCCore
-import Logging
+package import Logging
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
 
-struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
-    let directory: PeerDirectory
-    let inbox: HostInbox
-    let logger: Logger
+package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
+    package let directory: PeerDirectory
+    package let inbox: HostInbox
+    package let logger: Logger
     private let connections: ConnectionGate
     private let refused = RefusedPeers()
 
-    init(directory: PeerDirectory, inbox: HostInbox, connections: ConnectionGate = ConnectionGate(), logger: Logger) {
+    package init(
+        directory: PeerDirectory, inbox: HostInbox, connections: ConnectionGate = ConnectionGate(), logger: Logger
+    ) {
         self.connections = connections
         self.directory = directory
         self.inbox = inbox

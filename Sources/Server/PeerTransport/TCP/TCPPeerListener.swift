@@ -1,27 +1,29 @@
+import Base
+package import Cluster
 // The receiving side of the TCP transport. The handshake advertises its port, which the kernel chooses unless it is
 // configured. A connection's first frame identifies the caller, whom `PeerDirectory` must admit; a stranger is
 // disconnected and logged. The listener sends no frames. Where TLS is required, it reads no frame from a caller without
 // a node certificate.
-import Base
-import Cluster
-import Logging
-import NIOCore
+package import FrontEndKit
+package import Logging
+package import NIOCore
 import NIOPosix
 import Raft
+import ServerConfig
 import ServiceLifecycle
 import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
-struct TCPPeerListener: Service {
+package struct TCPPeerListener: Service {
     private let channel: any Channel
     private let snapshots: SnapshotReceivers
 
     /// The bound port.
-    var port: Int { channel.localAddress?.port ?? 0 }
+    package var port: Int { channel.localAddress?.port ?? 0 }
 
     /// Binds on the host of the node's gRPC address.
-    init(
+    package init(
         host: String, port: Int, directory: PeerDirectory, inbox: HostInbox, connections: ConnectionGate,
         group: any EventLoopGroup, logger: Logger
     ) async throws {
@@ -55,7 +57,7 @@ struct TCPPeerListener: Service {
         }
     }
 
-    func run() async throws {
+    package func run() async throws {
         try? await gracefulShutdown()
         try? await channel.close()
         snapshots.stop()

@@ -1,14 +1,16 @@
-// TLS on the connections that a node opens to a peer. The first certificate fixes the name of the peer; every further
-// connection of the same dial (a lane, or gRPC's own reconnection) must show that name. No byte of the application may
-// pass in either direction before the name is checked.
 import Cluster
+import FrontEndKit
 import NIOCore
 import NIOSSL
 import NIOTLS
+// TLS on the connections that a node opens to a peer. The first certificate fixes the name of the peer; every further
+// connection of the same dial (a lane, or gRPC's own reconnection) must show that name. No byte of the application may
+// pass in either direction before the name is checked.
+import ServerConfig
 import Synchronization
 
 /// One attempt to reach one peer, with all its connections.
-final class PeerDial: Sendable {
+package final class PeerDial: Sendable {
     /// How long the TLS handshake of one connection may take, connecting included.
     static let handshakeSecondsMax: Int64 = 3
 
@@ -23,7 +25,7 @@ final class PeerDial: Sendable {
     private let state: Mutex<State>
 
     /// - Parameter name: the node to reach; nil: any node that answers.
-    init(_ directory: PeerDirectory, to name: String? = nil) {
+    package init(_ directory: PeerDirectory, to name: String? = nil) {
         self.directory = directory
         certificates = directory.certificates?.mode == .allow ? nil : directory.certificates
         state = Mutex(State(name: name))

@@ -1,0 +1,60 @@
+// The faults of a failover trial. Each hits one running node, usually the leader, and can be undone in bounded time. An
+// embedded cluster supports all of them.
+
+package enum LeaderFault: String, Hashable, Sendable, CaseIterable {
+    /// SIGKILL; its sockets close, and clients and peers know at once.
+    case kill
+    /// SIGSTOP; its sockets stay open and silent.
+    case pause
+    /// Cut off from its peers; clients still reach it.
+    case partition
+    /// It hears none of its peers, and they hear it.
+    case partitionIn = "partition-in"
+    /// None of its peers hears it, and it hears them.
+    case partitionOut = "partition-out"
+    /// SIGTERM.
+    case graceful
+    /// SIGTERM and a start at once, of one node after the other whether it leads or not: what an upgrade does. The
+    /// trial lasts until the node has caught up, so that its return counts too.
+    case rollingRestart = "rolling-restart"
+    /// A transfer of key-value leadership, requested over HTTP. The only fault allowed on an external cluster.
+    case transfer
+    /// Its disk takes no write and no sync any more, without an error.
+    case diskStall = "disk-stall"
+
+    package var needsPartitions: Bool {
+        switch self {
+        case .partition, .partitionIn, .partitionOut: true
+        case .kill, .pause, .graceful, .rollingRestart, .transfer, .diskStall: false
+        }
+    }
+
+    /// What the servers' disks must be able to do.
+    package var diskFaults: [String] { self == .diskStall ? ["disk-control"] : [] }
+
+    /// Whether the node keeps running and answering during the fault.
+    package var leavesNodeTalking: Bool {
+        switch self {
+        case .kill, .pause, .graceful, .rollingRestart: false
+        case .partition, .partitionIn, .partitionOut, .transfer, .diskStall: true
+        }
+    }
+
+    /// Who is hit, in the words of a report.
+    package var victim: String { self == .rollingRestart ? "each node in turn" : "the leader" }
+
+    /// What happens to it, in the words of a report.
+    package var deed: String {
+        switch self {
+        case .kill: "killed"
+        case .pause: "paused"
+        case .partition: "cut off"
+        case .partitionIn: "made deaf"
+        case .partitionOut: "made mute"
+        case .graceful: "told to stop"
+        case .rollingRestart: "restarted"
+        case .transfer: "asked to hand over"
+        case .diskStall: "left with a stalled disk"
+        }
+    }
+}

@@ -1,0 +1,134 @@
+import Base
+import LabKit
+// Checks LoadGen's timing and statistics against scripted servers whose response times can be calculated.
+import LabScenarios
+import LoadCore
+import Synchronization
+
+extension SelfTest {
+    /// Everything that is due in the first fifth of each second is answered together at the end of that fifth.
+    private static let stalling = ServerScript(serviceSeconds: 0.06, pauseSeconds: 0.2, cycleSeconds: 1)
+    private static let toleranceShare = 0.05
+    private static let attemptsMax = 5
+    /// Enough for a 99th percentile over the cycles, and few enough that the generator is idle most of the time.
+    private static let writesPerSecond = 275.0
+    private static let cycles = 4.0
+    /// More than the number of pending writes at the end of a pause.
+    private static let connections = 80
+    private static let codec = KeyValueCodec(seed: 21, valueBytes: 32)
+
+    /// Checks that merged histograms give the same percentiles as a single one. A mean of percentiles does not.
+    static func mergedHistograms() throws(LoadGenError) -> SelfTestVerdict {
+        var random = SeededRandom(seed: 5)
+        var one = LatencyHistogram()
+        var workers = [LatencyHistogram](repeating: LatencyHistogram(), count: 4)
+        for worker in workers.indices {
+            // Each ten times slower than the one before, as when one node is ill.
+            let scale = [10_000, 100_000, 1_000_000, 10_000_000][worker]
+            for _ in 0..<5000 {
+                let value = UInt64(1000 + random.below(scale))
+                one.record(value)
+                workers[worker].record(value)
+            }
+        }
+        var merged = LatencyHistogram()
+        for worker in workers { merged.merge(worker) }
+        let (whole, parts) = (LatencySummary(one), LatencySummary(merged))
+        let mean = workers.reduce(0.0) { $0 + Double($1.value(at: 0.5)) } / Double(workers.count) / 1e9
+        return SelfTestVerdict(
+            passed: whole == parts,
+            detail: "p50 of four workers is \(milliseconds(parts.value(at: 0.5))) ms, as of one; the mean of their p50 "
+                + "would be \(milliseconds(mean))")
+    }
+
+    /// Compares an open loop's percentiles with the calculated ones.
+    static func responseTimes() throws(LoadGenError) -> SelfTestVerdict {
+        let quantiles = [0.5, 0.9, 0.99, 1]
+        return try undisturbed { () throws(LoadGenError) in
+            let response = try openLoop()
+            let found = quantiles.map { milliseconds(response.value(at: $0)) }.joined(separator: " / ")
+            let truth = quantiles.map { milliseconds(stalling.truth(at: $0)) }.joined(separator: " / ")
+            let isTrue = quantiles.allSatisfy { quantile in
+                let truth = stalling.truth(at: quantile)
+                return abs((response.value(at: quantile) ?? 0) - truth) <= toleranceShare * truth
+            }
+            return SelfTestVerdict(
+                passed: isTrue, detail: "open loop p50 / p90 / p99 / max \(found) ms, true \(truth) ms")
+        }
+    }
+
+    /// Retries a failed check, because other programs may have used the processors. A real error fails every time.
+    private static func undisturbed(
+        _ measure: () throws(LoadGenError) -> SelfTestVerdict
+    ) throws(LoadGenError) -> SelfTestVerdict {
+        var verdict = try measure()
+        for _ in 1..<attemptsMax where !verdict.passed { verdict = try measure() }
+        return verdict
+    }
+
+    /// Writes at equal intervals over whole cycles.
+    private static func openLoop() throws(LoadGenError) -> LatencySummary {
+        let server = try ScriptedServer(stalling)
+        defer { server.stop() }
+        let loop = OpenLoopPlan(
+            endpoints: [server.address], connectionsPerEndpoint: connections, writesPerSecond: writesPerSecond,
+            keys: 0..<10_000)
+        let control = OpenLoopControl()
+        let start = MonotonicClock.now() + 300_000_000
+        let window = start..<start + UInt64(cycles * stalling.cycleSeconds * 1e9)
+        let load = OpenLoopThread(loop, codec: codec, control: control, live: LiveCounters())
+        MonotonicClock.sleep(until: window.upperBound)
+        let outcome = try load.finish()
+        let trial = RateTrial(
+            offeredPerSecond: writesPerSecond, window: window, done: control.acknowledgements(since: 0),
+            failed: control.failed, lateness: outcome.lateness)
+        return trial.point(try objective("max<10s")).response
+    }
+
+    /// Shows coordinated omission. Closed-loop clients send nothing while the server stalls, so each stall appears as
+    /// only one slow operation per client.
+    static func naiveMethod() throws(LoadGenError) -> SelfTestVerdict {
+        let server = try ScriptedServer(stalling)
+        defer { server.stop() }
+        let plan = KeyValuePlan(
+            endpoints: [server.address], target: "a scripted server", clients: 8, threads: 1, warmupSeconds: 0.1,
+            windowSeconds: 2 * stalling.cycleSeconds, seed: 3)
+        let written = try KeyValueScenario.write(plan, codec: codec, live: LiveCounters())
+        let (found, truth) = (written.result.service?.value(at: 0.9) ?? 0, stalling.truth(at: 0.9))
+        return SelfTestVerdict(
+            passed: found > 0 && found < truth / 2 && written.result.response == nil,
+            detail: "closed loop p90 \(milliseconds(found)) ms for the same server, where users see "
+                + "\(milliseconds(truth)) ms; LoadGen calls it service time, never response time")
+    }
+
+    /// A rate that the server can do counts as sustained, and one that it can't does not.
+    static func rates() throws(LoadGenError) -> SelfTestVerdict {
+        let capacity = 500.0
+        let objective = try objective("max<10s")
+        var plan = RatePlan(workload: .keyValueWrite, objective: objective, isSearch: false, firstRate: capacity)
+        plan.warmupSeconds = 0.2
+        return try undisturbed { () throws(LoadGenError) in
+            let server = try ScriptedServer(ServerScript(answersPerSecond: capacity))
+            defer { server.stop() }
+            var load = KeyValueRateLoad(endpoints: [server.address], codec: codec, plan: plan)
+            let possible = try load.offer(capacity / 2, windowSeconds: 0.8, live: LiveCounters()).point(objective)
+            let impossible = try load.offer(capacity * 2, windowSeconds: 0.8, live: LiveCounters()).point(objective)
+            return SelfTestVerdict(
+                passed: possible.isSustained && !impossible.isSustained,
+                detail: "of \(NumberText.rate(capacity))/s, half is "
+                    + (possible.isSustained ? "sustained" : "refused (\(possible.misses.joined(separator: "; ")))")
+                    + ", twice is " + (impossible.isSustained ? "sustained" : "refused: ")
+                    + impossible.misses.joined(separator: "; "))
+        }
+    }
+
+    private static func objective(_ text: String) throws(LoadGenError) -> Objective {
+        do throws(LabError) {
+            return try Objective(parsing: text)
+        } catch {
+            throw .failed(error.description)
+        }
+    }
+
+    private static func milliseconds(_ seconds: Double?) -> String { NumberText.milliseconds(seconds) }
+}

@@ -1,0 +1,70 @@
+import ArgumentParser
+import Base
+import Foundation
+// `LoadGen selftest`: does the instrument tell the truth? Takes some seconds, needs nothing but a Server beside
+// LoadGen, and prints one line for each check.
+import LabCluster
+import LabKit
+import LoadCore
+
+struct SelfTestCommand: ParsableCommand, DirectCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "selftest",
+        abstract: "Proves LoadGen itself: against servers that stall, fall behind and lose data as a script says.")
+
+    func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+        try SelfTest.run()
+    }
+}
+
+/// What one check found.
+struct SelfTestVerdict: Hashable {
+    var passed: Bool
+    /// What was found, for people.
+    var detail: String
+}
+
+enum SelfTest {
+    private static let checks: [(name: String, run: @Sendable () throws(LoadGenError) -> SelfTestVerdict)] = [
+        ("histograms_merge", mergedHistograms), ("response_times_are_true", responseTimes),
+        ("naive_method_lies", naiveMethod), ("rate_is_reached_or_refused", rates), ("lost_record_is_found", lostRecord),
+        ("killed_run_leaves_nothing", killedRuns),
+    ]
+
+    /// Must be called on the main thread, which starts processes. A debug build tests itself as it is.
+    static func run() throws(LoadGenError) -> ExitStatus {
+        _ = try EmbeddedCluster.serverExecutable()
+        SignalThread.start()
+        let start = FileManager.default.currentDirectoryPath
+        let folder = "\(start)/.bench-data/selftest-\(ProcessInfo.processInfo.processIdentifier)"
+        let claim = try DataClaim(folder)
+        defer {
+            _ = FileManager.default.changeCurrentDirectoryPath(start)
+            try? FileManager.default.removeItem(atPath: folder)
+            claim.release()
+        }
+        // Runs that are started here keep their data below their working folder.
+        guard (try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)) != nil,
+            FileManager.default.changeCurrentDirectoryPath(folder)
+        else { throw .failed("can't work in \(folder)") }
+        var failures = 0
+        for check in checks {
+            let begun = MonotonicClock.now()
+            var verdict: SelfTestVerdict
+            do throws(LoadGenError) {
+                verdict = try check.run()
+            } catch {
+                if error == .interrupted { throw error }
+                verdict = SelfTestVerdict(passed: false, detail: error.description)
+            }
+            if !verdict.passed { failures += 1 }
+            let seconds = NumberText.fixed(MonotonicClock.seconds(from: begun, to: MonotonicClock.now()), 1)
+            StandardOutput.write(
+                "\(verdict.passed ? "ok  " : "FAIL") \(check.name) (\(seconds) s): \(verdict.detail)\n")
+        }
+        guard failures == 0 else {
+            throw .failed("\(failures) of \(checks.count) checks failed: don't believe what this LoadGen measures here")
+        }
+        return .success
+    }
+}

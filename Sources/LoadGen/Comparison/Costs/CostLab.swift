@@ -1,0 +1,166 @@
+import Base
+import Foundation
+import Glibc
+// Measures the requested costs, each in its own cluster or process, and stores the results. A failed measurement is
+// reported and does not stop the others. Must be used on the main thread, which starts the processes.
+import LabCluster
+import LabKit
+import LoadCore
+
+struct CostLab {
+    let command: CostsCommand
+    let loadgen: String
+    let seed: UInt64
+    /// Holds all data of one cost at a time.
+    let folder: String
+
+    private static let fillSecondsMax = 3600.0
+
+    init(_ command: CostsCommand) throws(LoadGenError) {
+        self.command = command
+        loadgen = if let named = command.loadgen { named } else { try ComparisonStage.executable() }
+        seed = command.seed ?? UInt64.random(in: 0..<1_000_000_000)
+        folder = URL(fileURLWithPath: command.folder).path + "/costs-\(getpid())"
+    }
+
+    func run() throws(LoadGenError) -> ExitStatus {
+        SignalThread.start()
+        var report = emptyReport()
+        for cost in command.chosen {
+            StandardError.write("\(cost.rawValue), seed \(seed)\n")
+            do throws(LoadGenError) {
+                let rows = try measure(cost)
+                report.rows += rows
+                for row in rows {
+                    StandardError.write("  \(row.measure): \(ComparisonText.figure(row.value)) \(row.unit)\n")
+                }
+            } catch {
+                if error == .interrupted {
+                    report.state = .aborted
+                    break
+                }
+                report.failures.append("\(cost.rawValue): \(error)")
+            }
+        }
+        StandardOutput.write(report.markdown)
+        StandardError.write("written: \(try report.write(results: command.results))\n")
+        if report.state == .aborted { return .interrupted }
+        let wrong = report.failures + report.missed.map { "over its limit: \($0.measure)" }
+        guard wrong.isEmpty else { throw .failed(wrong.joined(separator: "\n")) }
+        return .success
+    }
+
+    private func emptyReport() -> CostReport {
+        let started = WallTime.now()
+        let checkout = PackageCheckout.containing(executable: loadgen)?.folder
+        let environment = RunEnvironment.capture(
+            dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
+        return CostReport(
+            id: "\(started.compact)-costs-\(environment.shortCommit)", started: started.iso8601,
+            environment: environment, backend: command.io, transport: command.transport, seed: seed)
+    }
+
+    private func measure(_ cost: CostsCommand.Cost) throws(LoadGenError) -> [CostRow] {
+        let claim = try DataClaim(folder)
+        defer {
+            try? FileManager.default.removeItem(atPath: folder)
+            claim.release()
+        }
+        try ResultFolder.create(folder)
+        return switch cost {
+        case .syncs: try syncs()
+        case .idle: try idle()
+        case .catchup: try catchUp()
+        case .memory: try memory()
+        }
+    }
+
+    /// Runs `body` with three new servers that have a leader, and ends them.
+    func withCluster<Value>(
+        _ arguments: [String] = [], _ body: (EmbeddedCluster) throws(LoadGenError) -> Value
+    ) throws(LoadGenError) -> Value {
+        let options = EmbeddedCluster.Options(
+            folder: folder, seed: seed ^ UInt64(getpid()),
+            serverArguments: ["--io", command.io, "--transport", command.transport] + arguments)
+        let cluster = try EmbeddedCluster(
+            options, serverExecutable: EmbeddedCluster.serverPath(beside: loadgen))
+        defer { cluster.close(keepLogs: false) }
+        try cluster.startAll()
+        _ = try cluster.waitForLeader()
+        return try body(cluster)
+    }
+
+    /// Writes `count` new keys to one node; each client waits for its answer.
+    /// - Returns: writes per second.
+    @discardableResult
+    func fill(
+        _ node: EmbeddedNode, clients: Int, count: Int, valueBytes: Int, seed: UInt64
+    ) throws(LoadGenError) -> Double {
+        let plan = ClosedLoopPlan(
+            endpoints: [node.resp], clients: 0..<clients, warmupSeconds: 0, windowSeconds: Self.fillSecondsMax)
+        let filler = KeyFiller(
+            codec: KeyValueCodec(seed: seed, valueBytes: valueBytes), count: UInt32(clamping: count), clients: clients)
+        let begun = MonotonicClock.now()
+        let outcome = try ClosedLoop.run(plan, filler, live: LiveCounters())
+        guard outcome.counts.ok == UInt64(count) else {
+            throw .cluster(
+                "\(outcome.counts.ok) of \(count) writes were acknowledged: \(outcome.firstError ?? "no time left")")
+        }
+        return Double(count) / MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
+    }
+}
+
+/// Writes each of its keys once, in no order.
+private struct KeyFiller: ClosedLoopWorkload {
+    let codec: KeyValueCodec
+    private let count: UInt32
+    private var issued: UInt32 = 0
+    private var current: [UInt32]
+
+    init(codec: KeyValueCodec, count: UInt32, clients: Int) {
+        self.codec = codec
+        self.count = count
+        current = Array(repeating: 0, count: clients)
+    }
+
+    var requestBytesMax: Int { KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes }
+    var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
+    var mustStop: Bool { false }
+    var isExhausted: Bool { issued == count }
+
+    mutating func begin(_ client: Int) {
+        // Multiplying by an odd number permutes the 32-bit numbers.
+        current[client] = issued &* 2_654_435_769
+        issued += 1
+    }
+
+    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        let key = current[client]
+        return RESPRequest.set(
+            into: buffer, keyCount: KeyValueCodec.keyBytes, valueCount: codec.valueBytes,
+            key: { codec.writeKey(key, into: $0) }, value: { codec.writeValue(key: key, version: 1, into: $0) })
+    }
+
+    func complete(_ client: Int, _ reply: RESPReply) -> Bool { reply.kind == .status }
+
+    func abandon(_ client: Int, mayBeApplied: Bool) {}
+}
+
+extension NodeProbe {
+    /// Reads metrics from the node, each summed over its labels; nil if the node does not answer.
+    func metrics(_ names: [String]) -> [Double]? {
+        get("/metrics", seconds: 2).map { Self.metrics(names, in: String(decoding: $0, as: UTF8.self)) }
+    }
+
+    /// - Parameter text: in Prometheus' text format. A metric that is not there counts as 0.
+    static func metrics(_ names: [String], in text: String) -> [Double] {
+        var sums = [Double](repeating: 0, count: names.count)
+        for line in text.split(separator: "\n") {
+            guard let place = names.firstIndex(of: String(line.prefix { $0 != "{" && $0 != " " })),
+                let space = line.lastIndex(of: " ")
+            else { continue }
+            sums[place] += Double(line[line.index(after: space)...]) ?? 0
+        }
+        return sums
+    }
+}

@@ -1,0 +1,104 @@
+package import ArgumentParser
+import Foundation
+import LabKit
+// `LoadGen costs`: measures the resources that a cluster and a store need, in counts rather than rates. The command
+// line is validated before anything is built or started.
+import LabScenarios
+package import LoadCore
+
+package struct CostsCommand: ParsableCommand, DirectCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "costs",
+        abstract: "Counts what a cluster of three processes and a store need, and compares it with limits.",
+        discussion: """
+            syncs: durable writes for each committed write · idle: processor time of a thousand idle groups · catchup: \
+            the transfer to a member that lacks a gibibyte while clients write · memory: a store under a mixed load \
+            against its budget, with each allocator.
+
+            Without a word: syncs, idle and catchup; memory takes half an hour.
+            """)
+
+    enum Cost: String, ExpressibleByArgument, CaseIterable {
+        case syncs, idle, catchup, memory
+    }
+
+    @Argument(help: "What to count (default: syncs idle catchup).")
+    var costs: [Cost] = []
+
+    @Option(help: "For syncs: clients, each with one write under way.")
+    var clients = 64
+
+    @Option(help: "For syncs: the number of writes.")
+    var writes = 200_000
+
+    @Option(help: "For idle: the number of groups.")
+    package var groups = 1000
+
+    @Option(help: "For catchup: MiB that the member lacks.")
+    var mib = 1024
+
+    @Option(help: "For catchup: rounds, each in a cluster of its own; from six on medians have an interval.")
+    var rounds = 5
+
+    @Option(help: "For memory: minutes for each allocator.")
+    var minutes = 10.0
+
+    @Option(help: "For memory: the budget in MiB.")
+    var budget = 256
+
+    @Option(help: "For memory: operations per second.")
+    package var rate = 20_000
+
+    @Option(help: "For memory: keys, each of 16 + 400 bytes.")
+    var keys = 1_500_000
+
+    @Flag(help: "Let memory measure all allocators at the same time.")
+    var together = false
+
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
+    package var io = "posix"
+
+    @Option(help: "How the servers talk to each other: tcp or grpc.")
+    package var transport = "tcp"
+
+    @Option(help: "Seed of keys and values (default: random).")
+    package var seed: UInt64?
+
+    @Option(help: "A release build of LoadGen with Server beside it (default: this one).")
+    var loadgen: String?
+
+    @Option(help: "Where the data goes.")
+    package var folder = ".bench-data"
+
+    @Option(help: "Folder for results.")
+    package var results = "Results"
+
+    /// In the order in which they are measured.
+    var chosen: [Cost] { costs.isEmpty ? [.syncs, .idle, .catchup] : costs }
+
+    package init() {}
+
+    /// Validates the options.
+    package func check() throws(LoadGenError) {
+        func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
+            guard !range.contains(value) else { return }
+            throw .usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
+        }
+        try check("clients", clients, 1...SuitePlan.clientsMax)
+        try check("writes", writes, 1000...100_000_000)
+        try check("groups", groups, 1...100_000)
+        try check("mib", mib, 64...1 << 20)
+        try check("rounds", rounds, 1...1000)
+        try check("budget", budget, 8...1 << 20)
+        try check("rate", rate, 1...1_000_000_000)
+        try check("keys", keys, 1000...1_000_000_000)
+        guard (0.01...1440).contains(minutes) else { throw .usage("--minutes must be between 0.01 and 1440") }
+        if let loadgen { try BlockOptions.check(loadgen: loadgen) }
+    }
+
+    package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+        try check()
+        if loadgen == nil { try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false) }
+        return try CostLab(self).run()
+    }
+}

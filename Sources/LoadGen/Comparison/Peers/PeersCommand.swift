@@ -1,0 +1,83 @@
+package import ArgumentParser
+import Foundation
+import LabKit
+import LabScenarios
+package import LoadCore
+// `LoadGen peers`: compares Strata with well-known systems. The command line is validated before anything is built or
+// started.
+import StorageLab
+
+package struct PeersCommand: ParsableCommand, DirectCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "peers",
+        abstract: "Measures Strata and other systems in turn on this machine, with the same durability.",
+        discussion: """
+            storage: the engine against RocksDB's db_bench · io: the disk backends against fio · kv: Redis and etcd · \
+            log: Redis Streams and NATS JetStream · all.
+
+            Every pair runs in random blocks, the peer twice in each, and the ratio is Strata by the peer. \
+            Docs/Comparing.md says how to read the result.
+            """)
+
+    enum Suite: String, ExpressibleByArgument, CaseIterable {
+        case storage, io, kv, log, all
+    }
+
+    @Argument(help: "Which systems.")
+    var suite: Suite
+
+    @OptionGroup package var options: BlockOptions
+
+    @Option(help: "Seconds of each measurement of io, kv and log (default: 2, of log 3; with --quick 1, of io 0.5).")
+    package var seconds: Double?
+
+    @Option(help: "Keys of storage (default: 1 million, with --quick a quarter).")
+    var num: Int?
+
+    @Option(help: "Durable writes of storage (default: 2000).")
+    var syncWrites = 2000
+
+    @Option(help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).")
+    var cacheSize = 256 << 20
+
+    @Option(help: "Another build of RocksDB's db_bench (default: the one on the PATH).")
+    var dbBench: String?
+
+    package init() {}
+
+    package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+        try PeersStage.run(self, arguments: arguments)
+    }
+
+    /// The duration and size of each measurement.
+    var size: MeasurementSize {
+        var size = options.quick ? MeasurementSize.quick : .full
+        size.serverSeconds = seconds ?? size.serverSeconds
+        size.diskSeconds = seconds ?? size.diskSeconds
+        return size
+    }
+
+    /// The length of each of a key-value measurement's two windows: writes and reads.
+    var keyValueSeconds: Double { seconds ?? (options.quick ? 1 : 2) }
+
+    var storageSize: StorageGroup.Size {
+        StorageGroup.Size(
+            keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize)
+    }
+
+    /// Validates the options.
+    package func check() throws(LoadGenError) {
+        func check(_ name: String, _ value: Int?, _ range: ClosedRange<Int>) throws(LoadGenError) {
+            guard let value, !range.contains(value) else { return }
+            throw .usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
+        }
+        try options.check()
+        try check("num", num, 1000...StoragePlan.operationsMax / 8)
+        try check("sync-writes", syncWrites, 1...StoragePlan.operationsMax)
+        try check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax)
+        if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }
+        if let dbBench, !FileManager.default.isExecutableFile(atPath: dbBench) {
+            throw .usage("there is no program at \(dbBench); --db-bench needs the path of RocksDB's db_bench")
+        }
+    }
+}

@@ -1,0 +1,114 @@
+import Foundation
+import Glibc
+// Runs `LoadGen peers`: finds the programs, measures every pair in blocks, and prints and stores the result with notes
+// on how the sides differ.
+import LabCluster
+import LabKit
+import LoadCore
+
+enum PeersStage {
+    /// A peer's program and what is measured with it.
+    private struct Pair {
+        var program: PeerProgram
+        var work: ComparedWork
+    }
+
+    /// Must be called on the main thread, which starts the measurements.
+    static func run(_ command: PeersCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
+        try command.check()
+        let loadgen = if let named = command.options.loadgen { named } else { try ComparisonStage.executable() }
+        var paths: [PeerProgram: String] = [:]
+        for program in PeerProgram.allCases { paths[program] = program.path }
+        if let dbBench = command.dbBench { paths[.rocksdb] = dbBench }
+        let pairs = try command.options.choose(among: pairs(command, paths, loadgen: loadgen)) { $0.work.name }
+        let programs = PeerProgram.allCases.filter { program in pairs.contains { $0.program == program } }
+        try PeerProgram.check(programs, paths)
+        if command.options.loadgen == nil { try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false) }
+
+        let works = pairs.map(\.work)
+        let blocks = command.options.blockCount(rows: works.reduce(0) { $0 + $1.rows.count })
+        var result = ComparisonStage.emptyResult(
+            .peers, blocks: blocks, seed: command.options.anySeed, quick: command.options.quick)
+        result.notes = programs.flatMap { notes($0, paths[$0] ?? "") }
+        if RunEnvironment.isDebugBuild {
+            result.notes.append("The load came from a debug build of LoadGen: kv and log are not to be quoted.")
+        }
+        try ComparisonStage.measure(works, into: &result, data: URL(fileURLWithPath: command.options.folder).path)
+        return try ComparisonStage.finish(result, results: command.options.results)
+    }
+
+    private static func pairs(_ command: PeersCommand, _ paths: [PeerProgram: String], loadgen: String) -> [Pair] {
+        let server = EmbeddedCluster.serverPath(beside: loadgen)
+        func servers(_ pairs: [ServerPair], seconds: Double) -> [Pair] {
+            let load = PeerLoad(warmupSeconds: 0.5, windowSeconds: seconds)
+            let syncsNATS = paths[.nats].map { PeerServers.syncsNATS(version: PeerProgram.version($0)) } ?? false
+            return pairs.map { pair in
+                Pair(
+                    program: pair.peer,
+                    work: pair.work(
+                        load, isDurable: pair.peer != .nats || syncsNATS, program: paths[pair.peer] ?? "",
+                        server: server))
+            }
+        }
+        let keys = { servers(ServerPair.keyValue, seconds: command.keyValueSeconds) }
+        let logs = { servers(ServerPair.log, seconds: command.size.serverSeconds) }
+        let storage = {
+            StorageGroup.all.map { group in
+                Pair(
+                    program: .rocksdb,
+                    work: group.work(command.storageSize, dbBench: paths[.rocksdb] ?? "", loadgen: loadgen))
+            }
+        }
+        let disks = {
+            DiskPair.all.map { pair in
+                Pair(program: .fio, work: pair.work(command.size, fio: paths[.fio] ?? "", loadgen: loadgen))
+            }
+        }
+        return switch command.suite {
+        case .storage: storage()
+        case .io: disks()
+        case .kv: keys()
+        case .log: logs()
+        case .all: keys() + logs() + storage() + disks()
+        }
+    }
+
+    /// Version and durability of a peer, and what is unequal about the pair.
+    private static func notes(_ program: PeerProgram, _ path: String) -> [String] {
+        let version = PeerProgram.version(path)
+        switch program {
+        case .redis:
+            return ["\(version): appendfsync always, one node; it has no quorum of synced nodes to compare."]
+        case .etcd:
+            return [
+                "\(version): syncs on a majority, linearizable reads; both sides of a pair get the same protocol "
+                    + "from the same client. By HTTP, etcd's JSON gateway translates each request to gRPC, which costs "
+                    + "it processor time. By gRPC, the client needs more of the shared processors than a bare socket "
+                    + "does, which moves the ratio towards 1."
+            ]
+        case .nats:
+            return [
+                PeerServers.syncsNATS(version: version)
+                    ? "\(version): sync_interval always."
+                    : "\(version): this version answers from the page cache and syncs every two minutes; Strata syncs "
+                        + "on a majority before it answers."
+            ]
+        case .rocksdb:
+            let folder = FileManager.default.temporaryDirectory.path + "/db-bench-\(getpid())"
+            defer { try? FileManager.default.removeItem(atPath: folder) }
+            let trial = CommandCapture.run([path, "--benchmarks=fillseq", "--num=1", "--db=\(folder)"])
+            guard trial?.text.contains("Assertions are enabled") == true else { return [version + "."] }
+            return [
+                "\(version): built with assertions on, as Debian's package is, so a release build is faster and the "
+                    + "ratio to it smaller; --db-bench takes another build."
+            ]
+        case .fio: return [version + "."]
+        }
+    }
+
+    /// Refuses a measurement that lacks a figure.
+    static func check(_ figures: [Double], _ rows: [(name: String, quantity: Quantity)]) throws(LoadGenError) {
+        let missing = zip(rows, figures).filter { $0.1 <= 0 }.map(\.0.name)
+        guard missing.isEmpty else { throw .failed("no figure of " + missing.joined(separator: ", ")) }
+    }
+}

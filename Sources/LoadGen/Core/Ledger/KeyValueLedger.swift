@@ -1,0 +1,101 @@
+// Records each key's newest acknowledged version and all versions with an unknown outcome. Uses 8 bytes of memory per
+// key, 4 more once it is written, plus the rare unknowns. It must never forget an acknowledgement.
+
+/// The acknowledged state of a range of keys. Concurrent writes of a key may be applied in any order, so their caller
+/// must pass `oldest` with each acknowledgement.
+package struct KeyValueLedger: Sendable {
+    /// The key numbers that this ledger covers.
+    package let keys: Range<UInt32>
+    /// Versions count from 1; 0 means never.
+    private var issued: [UInt32]
+    private var acknowledged: [UInt32]
+    private var unknown: [UInt32: [UInt32]] = [:]
+    private(set) var unknownCount = 0
+    /// For keys with concurrent writes: the newest acknowledged version that the key may hold.
+    private var contended: [UInt32: UInt32] = [:]
+    /// Keys in the order of their first acknowledgement.
+    package private(set) var written: [UInt32] = []
+
+    /// The number of writes without a known outcome at which a closed loop stops the run. The ledger itself keeps more.
+    static let unknownMax = 200_000
+
+    package var isFull: Bool { unknownCount >= KeyValueLedger.unknownMax }
+
+    package init(keys: Range<UInt32>) {
+        self.keys = keys
+        issued = Array(repeating: 0, count: keys.count)
+        acknowledged = Array(repeating: 0, count: keys.count)
+    }
+
+    /// The version to write next to `key`.
+    package mutating func issue(_ key: UInt32) -> UInt32 {
+        let index = Int(key - keys.lowerBound)
+        issued[index] += 1
+        return issued[index]
+    }
+
+    /// - Parameter oldest: the oldest version in flight when this write began, if there was one. Older versions are
+    ///   overwritten; `oldest` or any newer version may have been applied last.
+    package mutating func acknowledge(_ key: UInt32, version: UInt32, oldest: UInt32? = nil) {
+        let index = Int(key - keys.lowerBound)
+        precondition(version > 0 && version <= issued[index], "only an issued version can be acknowledged")
+        if acknowledged[index] == 0 {
+            written.append(key)
+        }
+        let before = contended.isEmpty ? 0 : contended[key] ?? 0
+        let newest = max(before, acknowledged[index], version)
+        acknowledged[index] = max(acknowledged[index], min(oldest ?? version, version))
+        if newest > acknowledged[index] { contended[key] = newest } else if before > 0 { contended[key] = nil }
+    }
+
+    /// The write may or may not have been applied, now or later.
+    package mutating func markUnknown(_ key: UInt32, version: UInt32) {
+        unknown[key, default: []].append(version)
+        unknownCount += 1
+    }
+
+    /// The newest acknowledged version, or the oldest that concurrent writes may have left; 0 if there is none.
+    package func acknowledgedVersion(_ key: UInt32) -> UInt32 {
+        acknowledged[Int(key - keys.lowerBound)]
+    }
+
+    /// The verdict on one read.
+    package enum Finding: Hashable {
+        /// The newest acknowledged version, one that concurrent writes may have left, or nothing where nothing was
+        /// promised.
+        case expected
+        /// A version of unknown outcome: it was applied after all.
+        case unknownApplied
+        /// Absent or older than what was acknowledged.
+        case lost
+        /// Bytes that this run never wrote to the key, or a write that the cluster said it had refused.
+        case corrupt
+    }
+
+    /// Judges a read that began after every write had ended.
+    /// - Parameters:
+    ///   - present: whether the key was found.
+    ///   - version: the version that the value turned out to be; nil when it is no value of this key.
+    package func judge(_ key: UInt32, present: Bool, version: UInt32?) -> Finding {
+        let promised = acknowledgedVersion(key)
+        guard present else { return promised == 0 ? .expected : .lost }
+        guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }
+        if version >= promised, version <= max(promised, contended[key] ?? 0) { return .expected }
+        if unknown[key]?.contains(version) == true { return .unknownApplied }
+        return version < promised ? .lost : .corrupt
+    }
+
+    /// Judges a read that went on while others wrote.
+    /// - Parameter promised: the key's acknowledged version when the read began.
+    package func judge(_ key: UInt32, present: Bool, version: UInt32?, since promised: UInt32) -> Finding {
+        guard present else { return promised == 0 ? .expected : .lost }
+        guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }
+        if version >= promised { return .expected }
+        return unknown[key]?.contains(version) == true ? .unknownApplied : .lost
+    }
+
+    /// Every key that was acknowledged or may have been written.
+    package var touched: [UInt32] {
+        written + unknown.keys.filter { acknowledgedVersion($0) == 0 }.sorted()
+    }
+}

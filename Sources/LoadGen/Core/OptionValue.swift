@@ -1,0 +1,21 @@
+// Parses option values. The error for an unknown value lists the valid ones.
+import ArgumentParser
+package import IOBackend
+package import Memory
+package import Storage
+
+package enum OptionValue {
+    package static func io(_ word: String) throws -> IOBackendKind { try parse("io", word) }
+    package static func allocator(_ word: String) throws -> AllocatorKind { try parse("allocator", word) }
+    package static func engine(_ word: String) throws -> StorageEngineKind { try parse("engine", word) }
+
+    private static func parse<Value: RawRepresentable & CaseIterable>(
+        _ name: String, _ word: String
+    ) throws -> Value where Value.RawValue == String {
+        guard let value = Value(rawValue: word) else {
+            let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ValidationError("'\(word)' is not a value of --\(name); use one of \(words)")
+        }
+        return value
+    }
+}

@@ -1,0 +1,174 @@
+// What a person sees while a run goes on: on a terminal one block that is redrawn, elsewhere one line a second.
+// `--progress` chooses another form. Everything goes to standard error. Shows only what LiveCounters and /proc say;
+// results come from elsewhere.
+import Base
+package import Glibc
+package import LabKit
+import Synchronization
+
+/// The display. One scenario at a time.
+package final class Progress: Sendable {
+    private struct Scenario {
+        var number = 0
+        var name = ""
+        var note = ""
+        var seconds = 0.0
+        var started: UInt64 = 0
+        var live: LiveCounters?
+        var lastOK: UInt64 = 0
+        var lastTime: UInt64 = 0
+    }
+
+    private struct State {
+        var scenario: Scenario?
+        var nodes: [(name: String, pid: pid_t)] = []
+        var usage: [pid_t: ProcessUsage] = [:]
+        var drawnLines = 0
+        var isStopped = false
+    }
+
+    private let header: String
+    private let total: Int
+    private let started = MonotonicClock.now()
+    private let style: ProgressStyle
+    private let state = Mutex(State())
+    /// Records the displayed figures for the run's report.
+    package let recorder = SeriesRecorder()
+
+    private static let terminalInterval = 0.25
+    private static let lineInterval = 1.0
+    private static let barWidth = 20
+
+    /// Starts the display's thread; it ends with `stop`.
+    package init(header: String, scenarios: Int, style: ProgressStyle = .auto) {
+        self.header = header
+        total = scenarios
+        self.style = style.resolved(isTerminal: StandardError.isTerminal)
+        guard style != .silent else { return }
+        let interval = self.style == .tty ? Progress.terminalInterval : Progress.lineInterval
+        say(header)
+        // Not joined: it only reads, and ends by itself after `stop`.
+        WorkerThread(name: "progress") { [self] in
+            while !state.withLock({ $0.isStopped }) {
+                MonotonicClock.sleep(seconds: interval)
+                draw()
+            }
+        }
+    }
+
+    /// - Parameter loop: pass it if latencies count from the due time. An aborted run has no result that says so.
+    package func begin(
+        _ name: String, _ note: String, seconds: Double, live: LiveCounters?, loop: ScenarioResult.Loop? = nil
+    ) {
+        let now = MonotonicClock.now()
+        recorder.begin(name, live, loop: loop)
+        state.withLock { state in
+            clear(&state)
+            let number = (state.scenario?.number ?? 0) + 1
+            state.scenario = Scenario(
+                number: number, name: name, note: note, seconds: seconds, started: now, live: live, lastOK: 0,
+                lastTime: now)
+            if style == .lines { StandardError.write("[\(number)/\(total)] \(name): \(note)\n") }
+            guard style == .json else { return }
+            let event = ProgressEvent(
+                event: .begin, seconds: elapsed, scenario: name, text: note, step: number, steps: total)
+            StandardError.write(event.line)
+        }
+    }
+
+    /// Prints a line that redrawing does not erase.
+    package func say(_ line: String) {
+        state.withLock { state in
+            clear(&state)
+            let event = ProgressEvent(event: .message, seconds: elapsed, text: line)
+            StandardError.write(style == .json ? event.line : line + "\n")
+        }
+    }
+
+    /// Sets the processes whose processor time and memory are shown.
+    package func watch(_ nodes: [(name: String, pid: pid_t)]) {
+        state.withLock { $0.nodes = nodes }
+        recorder.watch(nodes)
+    }
+
+    /// - Returns: how the run went, second by second.
+    @discardableResult package func stop() -> RunSeries {
+        state.withLock { state in
+            state.isStopped = true
+            clear(&state)
+        }
+        return recorder.stop()
+    }
+
+    private var elapsed: Double { MonotonicClock.seconds(from: started, to: MonotonicClock.now()) }
+
+    private func clear(_ state: inout State) {
+        guard state.drawnLines > 0 else { return }
+        StandardError.write("\u{1B}[\(state.drawnLines)A\u{1B}[J")
+        state.drawnLines = 0
+    }
+
+    private func draw() {
+        state.withLock { state in
+            guard !state.isStopped, var scenario = state.scenario else { return }
+            let now = MonotonicClock.now()
+            let snapshot = scenario.live?.snapshot ?? LiveCounters.Snapshot()
+            let interval = max(MonotonicClock.seconds(from: scenario.lastTime, to: now), 0.001)
+            let rate = Double(snapshot.counts.ok - min(scenario.lastOK, snapshot.counts.ok)) / interval
+            scenario.lastOK = snapshot.counts.ok
+            scenario.lastTime = now
+            state.scenario = scenario
+            let load = scenario.live == nil ? "" : Progress.load(snapshot, rate)
+            let processes = self.usage(&state, now)
+            let usage = processes.map(\.text).joined(separator: " · ")
+            if style == .json {
+                var event = ProgressEvent(
+                    event: .sample, seconds: elapsed, scenario: scenario.name, processes: processes)
+                if scenario.live != nil { event.add(snapshot, rate: rate) }
+                StandardError.write(event.line)
+            } else if style == .tty {
+                clear(&state)
+                // A line that wraps would count as two, and the block could not be redrawn in its place.
+                let columns = StandardError.columns
+                let lines = [bar(scenario, now), load, usage].filter { !$0.isEmpty }
+                StandardError.write(lines.map { $0.prefix(columns - 1) + "\n" }.joined())
+                state.drawnLines = lines.count
+            } else {
+                StandardError.write("t=\(NumberText.fixed(elapsed, 1)) \(scenario.name) \(load) \(usage)\n")
+            }
+        }
+    }
+
+    private func bar(_ scenario: Scenario, _ now: UInt64) -> String {
+        let elapsed = MonotonicClock.seconds(from: scenario.started, to: now)
+        let share = scenario.seconds > 0 ? min(elapsed / scenario.seconds, 1) : 0
+        let filled = Int(share * Double(Progress.barWidth))
+        let bar = String(repeating: "█", count: filled) + String(repeating: "░", count: Progress.barWidth - filled)
+        let total = Int(MonotonicClock.seconds(from: started, to: now))
+        let seconds = total % 60 < 10 ? "0\(total % 60)" : "\(total % 60)"
+        let head = "[\(scenario.number)/\(self.total)] \(scenario.name) ▕\(bar)▏ \(Int(share * 100)) %"
+        return head + "   elapsed \(total / 60):\(seconds)   \(scenario.note)"
+    }
+
+    private static func load(_ snapshot: LiveCounters.Snapshot, _ rate: Double) -> String {
+        var text = "ops=\(NumberText.rate(rate))/s ok=\(NumberText.grouped(snapshot.counts.ok))"
+        text += " err=\(snapshot.counts.error) unknown=\(snapshot.counts.unknown) retries=\(snapshot.counts.retries)"
+        guard snapshot.maximum > 0 else { return text }
+        text += " p50=\(NumberText.milliseconds(Double(snapshot.p50) / 1e9))"
+        text += " p99=\(NumberText.milliseconds(Double(snapshot.p99) / 1e9))"
+        return text + " max=\(NumberText.milliseconds(Double(snapshot.maximum) / 1e9))ms"
+    }
+
+    private func usage(_ state: inout State, _ now: UInt64) -> [ProgressEvent.Usage] {
+        var parts: [ProgressEvent.Usage] = []
+        for (name, pid) in state.nodes + [("client", getpid())] {
+            guard let current = ProcessUsage.of(pid, at: now) else { continue }
+            if let before = state.usage[pid] {
+                let share = current.processorShare(since: before)
+                parts.append(.init(process: name, processors: share, residentBytes: current.residentBytes))
+            }
+            state.usage[pid] = current
+        }
+        return parts
+    }
+}

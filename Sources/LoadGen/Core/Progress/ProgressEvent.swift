@@ -1,0 +1,62 @@
+// The forms of the progress display, and the lines of its form for programs: one JSON object for each event.
+import ArgumentParser
+import Foundation
+import LabKit
+
+/// The values of `--progress`.
+package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendable {
+    case auto, tty, lines, json
+    /// Messages only.
+    case silent = "none"
+
+    /// Replaces `auto` by the style that suits standard error.
+    func resolved(isTerminal: Bool) -> ProgressStyle { self != .auto ? self : isTerminal ? .tty : .lines }
+}
+
+/// One line of `--progress json`. Docs/Measuring.md describes the fields.
+struct ProgressEvent: Encodable {
+    enum Kind: String, Encodable {
+        case message, begin, sample
+    }
+
+    struct Usage: Encodable {
+        var process: String
+        /// 1 is one processor, fully busy.
+        var processors: Double
+        var residentBytes: UInt64
+
+        var text: String { "\(process) cpu=\(NumberText.fixed(processors * 100, 0))% rss=\(residentBytes >> 20)M" }
+    }
+
+    var event: Kind
+    /// Since the run began.
+    var seconds: Double
+    var scenario: String?
+    var text: String?
+    var step: Int?
+    var steps: Int?
+    var processes: [Usage]?
+    var operationsPerSecond: Double?
+    var counts: OperationCounts?
+    var p50Seconds: Double?
+    var p99Seconds: Double?
+    var maximumSeconds: Double?
+
+    /// Adds the figures of a load; latencies only when there are some.
+    mutating func add(_ snapshot: LiveCounters.Snapshot, rate: Double) {
+        operationsPerSecond = rate
+        counts = snapshot.counts
+        guard snapshot.maximum > 0 else { return }
+        p50Seconds = Double(snapshot.p50) / 1e9
+        p99Seconds = Double(snapshot.p99) / 1e9
+        maximumSeconds = Double(snapshot.maximum) / 1e9
+    }
+
+    /// With its line feed; empty when a number is not finite.
+    var line: String {
+        let encoder = JSONEncoder()
+        encoder.keyEncodingStrategy = .convertToSnakeCase
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return (try? encoder.encode(self)).map { String(decoding: $0, as: UTF8.self) + "\n" } ?? ""
+    }
+}

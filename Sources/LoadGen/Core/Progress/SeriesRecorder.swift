@@ -1,0 +1,134 @@
+// Records a run's time series, second by second, from the current scenario's live counters and from /proc. The series
+// feeds a report's charts, not its rates and latencies.
+import Base
+package import Glibc
+package import LabKit
+import Synchronization
+
+/// One for a run. Scenarios follow each other; each begins an interval of its own.
+package final class SeriesRecorder: Sendable {
+    private struct Subject {
+        var series: ScenarioSeries
+        var live: LiveCounters
+        var before = OperationCounts()
+        /// When the interval under way began.
+        var since: UInt64
+    }
+
+    private struct State {
+        var series: RunSeries
+        var subject: Subject?
+        var nodes: [(name: String, pid: pid_t)] = []
+        var usage: [pid_t: ProcessUsage] = [:]
+        /// The same data as running totals, for live export.
+        var metrics = LiveMetrics()
+        var isStopped = false
+    }
+
+    private let started = MonotonicClock.now()
+    private let state = Mutex(State(series: RunSeries(started: .now())))
+
+    private static let intervalNanoseconds: UInt64 = 1_000_000_000
+
+    /// Starts the recorder's thread, which ends by itself after ``stop()``.
+    init() {
+        WorkerThread(name: "series") { [self] in
+            var due = started
+            while let since = state.withLock({ $0.isStopped ? nil : $0.subject?.since ?? due }) {
+                // Seconds are counted from the beginning of the scenario, not of the run.
+                due = max(since + Self.intervalNanoseconds, MonotonicClock.now() + Self.intervalNanoseconds / 10)
+                MonotonicClock.sleep(until: due)
+                state.withLock { look(&$0, MonotonicClock.now()) }
+            }
+        }
+    }
+
+    /// Starts recording a scenario and ends the previous one.
+    package func begin(_ scenario: String, _ live: LiveCounters?, loop: ScenarioResult.Loop? = nil) {
+        state.withLock { state in
+            let now = MonotonicClock.now()
+            finish(&state, now)
+            if live != nil { state.metrics.begin(scenario, loop: loop) }
+            state.subject = live.map {
+                Subject(series: ScenarioSeries(scenario: scenario, loop: loop), live: $0, since: now)
+            }
+        }
+    }
+
+    /// Sets the labels of the live metrics.
+    package func identify(_ identity: RunIdentity) {
+        state.withLock { $0.metrics.identity = identity }
+    }
+
+    /// The current totals, updated about once a second.
+    package var metrics: LiveMetrics { state.withLock { $0.metrics } }
+
+    /// Sets the processes whose processor time and memory are recorded, besides LoadGen itself.
+    package func watch(_ nodes: [(name: String, pid: pid_t)]) {
+        state.withLock { $0.nodes = nodes }
+    }
+
+    /// Records a fault. Both times are nanoseconds of MonotonicClock.
+    package func note(fault: String, from: UInt64, until: UInt64) {
+        let band = FaultBand(fault: fault, fromSeconds: seconds(from), untilSeconds: seconds(until))
+        state.withLock { $0.series.faults.append(band) }
+    }
+
+    /// Ends the recording.
+    /// - Returns: what was recorded until now.
+    package func stop() -> RunSeries {
+        state.withLock { state in
+            finish(&state, MonotonicClock.now())
+            state.isStopped = true
+            return state.series
+        }
+    }
+
+    private func seconds(_ time: UInt64) -> Double { MonotonicClock.seconds(from: started, to: max(time, started)) }
+
+    private func finish(_ state: inout State, _ now: UInt64) {
+        cut(&state, now)
+        if let subject = state.subject, !subject.series.points.isEmpty { state.series.scenarios.append(subject.series) }
+        state.subject = nil
+        state.metrics.end()
+    }
+
+    /// Ends the interval under way and begins the next.
+    private func cut(_ state: inout State, _ now: UInt64) {
+        guard var subject = state.subject, now > subject.since else { return }
+        let counts = subject.live.snapshot.counts
+        let before = subject.before
+        let new = OperationCounts(
+            ok: counts.ok &- before.ok, error: counts.error &- before.error, unknown: counts.unknown &- before.unknown)
+        let latencies = subject.live.takeInterval()
+        subject.series.append(
+            ScenarioPoint(
+                fromSeconds: seconds(subject.since), seconds: MonotonicClock.seconds(from: subject.since, to: now),
+                counts: new, latencies: latencies))
+        state.metrics.add(new, latencies)
+        subject.before = counts
+        subject.since = now
+        state.subject = subject
+    }
+
+    /// Samples counters and processes at the end of a second, unless the current scenario has only just begun.
+    private func look(_ state: inout State, _ now: UInt64) {
+        let isEarly = state.subject.map { now < $0.since + Self.intervalNanoseconds * 9 / 10 } ?? false
+        guard !state.isStopped, !isEarly else { return }
+        cut(&state, now)
+        for (name, pid) in state.nodes + [("client", getpid())] {
+            // Skip zombies: a killed process reports no memory until it is reaped.
+            guard let current = ProcessUsage.of(pid, at: now), current.residentBytes > 0 else { continue }
+            if let before = state.usage[pid] {
+                let point = ProcessSeries.Point(
+                    atSeconds: seconds(now), processors: current.processorShare(since: before),
+                    residentBytes: current.residentBytes)
+                let index = state.series.processes.firstIndex { $0.process == name }
+                if index == nil { state.series.processes.append(ProcessSeries(process: name)) }
+                state.series.processes[index ?? state.series.processes.count - 1].append(point)
+                state.metrics.set(name, processors: point.processors, residentBytes: point.residentBytes)
+            }
+            state.usage[pid] = current
+        }
+    }
+}

@@ -1,0 +1,106 @@
+// TLS and credentials for the cluster under load. One process loads one cluster at a time, so all its clients and
+// probes share them. A result stores the command line, with the user's name and the paths, but no secret.
+package import ArgumentParser
+import NIOSSL
+package import StrataClient
+import Synchronization
+
+/// The flags for a secured cluster, as Server's commands have them.
+package struct AccessOptions: ParsableArguments, SecurityFlags {
+    @Flag(help: "Connect with TLS, and trust the system's authorities.")
+    package var tls = false
+    @Option(help: "Connect with TLS, and trust the authorities in this PEM file.")
+    package var caFile: String?
+    @Option(help: "A user's certificate, as a PEM file.")
+    package var certFile: String?
+    @Option(help: "The private key of that certificate, as a PEM file.")
+    package var keyFile: String?
+    @Option(help: "The user who signs in with a password.")
+    package var user: String?
+    @Option(help: "A file whose first line is that user's password.")
+    package var passwordFile: String?
+    @Option(help: "A file whose first line is a token.")
+    package var tokenFile: String?
+
+    package init() {}
+
+    /// The flags that were given.
+    package var arguments: [String] {
+        let values: KeyValuePairs<String, String?> = [
+            "ca-file": caFile, "cert-file": certFile, "key-file": keyFile, "user": user, "password-file": passwordFile,
+            "token-file": tokenFile,
+        ]
+        return (tls ? ["--tls"] : []) + values.compactMap { name, value in value.map { "--\(name)=\($0)" } }
+    }
+}
+
+/// What a client needs to be let in. The empty value connects in plain text, without credentials.
+package struct ClusterAccess: Sendable {
+    package private(set) var tls: ClientTLS?
+    package var credentials: Credentials?
+    /// For RESP connections.
+    private(set) var context: NIOSSLContext?
+    /// The flags that give another LoadGen process the same access.
+    package private(set) var arguments: [String] = []
+    /// The word in a result's identity; nil without TLS.
+    package private(set) var label: String?
+
+    private static let shared = Mutex(ClusterAccess())
+
+    /// The main thread sets it before the load begins.
+    package static var current: ClusterAccess {
+        get { shared.withLock { $0 } }
+        set { shared.withLock { $0 = newValue } }
+    }
+
+    package init() {}
+
+    /// Reads the files that the flags of ``AccessOptions`` name.
+    package init(arguments: [String]) throws(LoadGenError) {
+        self.arguments = arguments
+        do {
+            let flags = try AccessOptions.parse(arguments)
+            let options = try flags.readOptions()
+            tls = options.tls
+            credentials = options.credentials
+            context = try options.tls.map { try NIOSSLContext(configuration: $0.configuration) }
+            let hasUser = options.credentials != nil || flags.certFile != nil
+            if tls != nil { label = (hasUser ? SecurityLevel.full : .tls).rawValue }
+        } catch {
+            throw .usage("\(error)")
+        }
+    }
+
+    /// False when the credentials would cross a network in plain text, or the token is malformed.
+    package func mayConnect(to address: SocketAddress) -> Bool {
+        guard let credentials else { return true }
+        return (try? credentials.checkSending(to: address.host, isEncrypted: tls != nil)) != nil
+    }
+
+    /// A client of the cluster with this access.
+    package func client(endpoints: [String], options: ClientOptions = ClientOptions()) throws(ClientError)
+        -> StrataClient
+    {
+        var options = options
+        options.tls = tls
+        options.credentials = credentials
+        return try StrataClient(endpoints: endpoints, options: options)
+    }
+
+    /// The first request of a RESP connection, whose answer shows that the connection is ready; nil if none is needed.
+    var respGreeting: [UInt8]? {
+        let words: [String]
+        switch credentials {
+        case .password(let user, let password): words = ["AUTH", user, password]
+        case .token(let token): words = ["AUTH", token]
+        case nil where tls != nil: words = ["PING"]
+        case nil: return nil
+        }
+        return Array(("*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()).utf8)
+    }
+}
+
+/// The values of `--security`.
+package enum SecurityLevel: String, CaseIterable, ExpressibleByArgument, Sendable {
+    case off, tls, full
+}

@@ -1,0 +1,7 @@
+// The entry point of `LoadGen`. Everything else is in libraries, which tests link too.
+import LoadGenCommands
+
+@main
+enum Main {
+    static func main() { LoadGenProgram.main() }
+}

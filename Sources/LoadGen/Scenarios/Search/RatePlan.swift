@@ -1,0 +1,129 @@
+package import ArgumentParser
+package import LabKit
+// What `LoadGen search` and `LoadGen sweep` do, after every option was checked.
+package import LoadCore
+
+/// What is loaded at a given rate.
+package enum RateWorkload: String, ExpressibleByArgument, CaseIterable, Sendable {
+    /// SET over RESP; each key is written once.
+    case keyValueWrite = "kv_write"
+    /// Batches of records to a topic; `search` and `sweep` wait for a quorum.
+    case produce
+    /// As produce, but a batch is done when a reader that follows its partition has it.
+    case deliver
+}
+
+package struct RatePlan: Hashable, Sendable {
+    package var workload: RateWorkload
+    /// The objective that a sustained rate must meet.
+    var objective: Objective
+    /// Objectives for the result. Missing one gives exit status 99.
+    var thresholds: [Objective] = []
+    /// The rates of a sweep, per second; empty to choose them automatically.
+    package var rates: [Double] = []
+    /// Whether the highest sustained rate is looked for, and not the whole curve.
+    var isSearch: Bool
+    /// The first rate to try, per second.
+    var firstRate: Double
+    /// For produce and deliver.
+    var recordsPerBatch = 100
+    /// For deliver: readers of each partition that must receive a batch, at most 64.
+    var readers = 1
+    package var warmupSeconds = 0.5
+    var windowSeconds = 2.0
+
+    package init(
+        workload: RateWorkload, objective: Objective, thresholds: [Objective] = [], rates: [Double] = [],
+        isSearch: Bool, firstRate: Double, recordsPerBatch: Int = 100, readers: Int = 1, warmupSeconds: Double = 0.5,
+        windowSeconds: Double = 2.0
+    ) {
+        self.workload = workload
+        self.objective = objective
+        self.thresholds = thresholds
+        self.rates = rates
+        self.isSearch = isSearch
+        self.firstRate = firstRate
+        self.recordsPerBatch = recordsPerBatch
+        self.readers = readers
+        self.warmupSeconds = warmupSeconds
+        self.windowSeconds = windowSeconds
+    }
+
+    /// The trial that confirms an answer is this much longer.
+    static let confirmationFactor = 3.0
+    package static let ratesMax = 24
+    static let recordsPerBatchMax = 10_000
+
+    /// The limit per partition.
+    static let batchesInFlight = 16
+
+    /// For one trial of batches.
+    /// - Parameter rate: records per second.
+    static func single(
+        _ workload: RateWorkload, _ rate: Double, of ingest: IngestPlan
+    ) throws(LoadGenError) -> RatePlan {
+        var plan = RatePlan(
+            workload: workload, objective: try RateOptions.objective("max<2s"), isSearch: false, firstRate: rate)
+        plan.recordsPerBatch = ingest.recordsPerBatch
+        plan.warmupSeconds = ingest.warmupSeconds
+        plan.windowSeconds = ingest.windowSeconds
+        return plan
+    }
+
+    /// An operation's timeout. By then the rate has failed, and a backlog would delay the next trial.
+    var giveUpSeconds: Double { max(1, 2 * (objective.responseSecondsMax ?? 0)) }
+}
+
+/// The options that both commands share.
+package struct RateOptions: ParsableArguments {
+    @Argument(help: "What to load: kv_write, produce, or deliver (produce until a reader has it).")
+    package var workload: RateWorkload
+
+    @Option(help: "What a rate must keep to count as sustained: p50, p90, p99, p99.9 or max < time, errors < percent.")
+    var slo = "p99<10ms,errors<0.1%"
+
+    @Option(
+        help: "What the answer must keep, else the exit code is 99: as --slo, and rate>20k; may be given several times."
+    )
+    package var threshold: [String] = []
+
+    @Option(help: "The first rate to try, per second (default: 1k, of records 10k).")
+    var from: String?
+
+    @Option(help: "Records of a batch (produce, deliver).")
+    var batch = 100
+
+    package init() {}
+
+    package func plan(isSearch: Bool, rates: String?, _ plan: SuitePlan) throws(LoadGenError) -> RatePlan {
+        var rate = RatePlan(
+            workload: workload, objective: try Self.objective(slo), isSearch: isSearch,
+            firstRate: workload == .keyValueWrite ? 1000 : 10_000)
+        for text in threshold { rate.thresholds.append(try Self.objective(text)) }
+        if let from { rate.firstRate = try Self.rate(from, of: "from") }
+        for text in (rates ?? "").split(separator: ",") { rate.rates.append(try Self.rate(String(text), of: "rates")) }
+        guard rate.rates.count <= RatePlan.ratesMax else { throw .usage("--rates takes up to \(RatePlan.ratesMax)") }
+        guard (1...RatePlan.recordsPerBatchMax).contains(batch) else {
+            throw .usage("--batch must be between 1 and \(RatePlan.recordsPerBatchMax)")
+        }
+        rate.recordsPerBatch = workload == .keyValueWrite ? 1 : batch
+        rate.windowSeconds = plan.writeSeconds
+        rate.warmupSeconds = min(rate.warmupSeconds, plan.writeSeconds)
+        return rate
+    }
+
+    static func objective(_ text: String) throws(LoadGenError) -> Objective {
+        do throws(LabError) {
+            return try Objective(parsing: text)
+        } catch {
+            throw .usage(error.description)
+        }
+    }
+
+    package static func rate(_ text: String, of option: String) throws(LoadGenError) -> Double {
+        guard let rate = Objective.rate(text), (RateSearch.rateMin...RateSearch.rateMax).contains(rate) else {
+            throw .usage("--\(option): '\(text)' is not a rate; write 5000, 20k or 1.5m, from 10 to 50m per second")
+        }
+        return rate
+    }
+}

@@ -1,0 +1,71 @@
+// Measures what the operations of a scenario cost the servers. It reads their counters only while no load runs: before
+// the warm-up and after the last answer. So the counters and the operations cover the same span.
+import LabCluster
+import LabKit
+import LoadCore
+import StrataClient
+
+/// One for a run. Scenarios follow each other.
+struct CostMeter {
+    private let read: () -> [ServerCounters]
+    private var span: (live: LiveCounters, operations: UInt64, counters: [ServerCounters])?
+
+    /// - Parameter read: returns the counters of every server, or nothing when one does not answer.
+    init(read: @escaping () -> [ServerCounters]) {
+        self.read = read
+    }
+
+    /// Starts a span whose operations `live` counts.
+    mutating func begin(_ live: LiveCounters) {
+        span = (live, live.snapshot.counts.ok, read())
+    }
+
+    /// Ends the span and starts the next one.
+    /// - Returns: the cost of an operation in the span that ended; nil when unknown.
+    mutating func lap() -> OperationCost? {
+        guard let before = span else { return nil }
+        let (operations, counters) = (before.live.snapshot.counts.ok, read())
+        span = (before.live, operations, counters)
+        return OperationCost(from: before.counters, to: counters, operations: operations - before.operations)
+    }
+}
+
+extension Target {
+    /// The counters of every server; empty when one has no HTTP listener or does not answer within a second.
+    func counters() -> [ServerCounters] {
+        scrape().map { ServerCounters(metrics: $0.metrics, deviceBytes: $0.pid.flatMap(ProcessFacts.deviceBytes(of:))) }
+    }
+
+    /// Returns each server's `/metrics`, with its process id if LoadGen started it; empty if any server fails.
+    func scrape() -> [(metrics: [UInt8], pid: Int32?)] {
+        var servers: [(probe: NodeProbe?, pid: Int32?)] = []
+        for node in cluster?.nodes ?? [] { servers.append((node.probe, node.process?.pid)) }
+        for member in running?.members ?? [] {
+            let address = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
+            servers.append((address.map { NodeProbe(address: $0) }, nil))
+        }
+        var answers: [(metrics: [UInt8], pid: Int32?)] = []
+        for (probe, pid) in servers {
+            guard let body = probe?.get("/metrics", seconds: 1) else { return [] }
+            answers.append((body, pid))
+        }
+        return answers
+    }
+}
+
+extension ServerCounters {
+    /// - Parameter metrics: a node's `/metrics`. The metrics that are read here have no labels.
+    init(metrics: [UInt8], deviceBytes: UInt64?) {
+        func value(_ name: String) -> Double? { metricValue(name, in: metrics) }
+        self.init(
+            startSeconds: value("process_start_time_seconds"), cpuSeconds: value("process_cpu_seconds_total"),
+            deviceBytes: deviceBytes.map { Double($0) }, syncs: value("strata_log_syncs_total"))
+    }
+}
+
+/// The value of a metric without labels in a node's `/metrics`.
+func metricValue(_ name: String, in metrics: [UInt8]) -> Double? {
+    let prefix = Array((name + " ").utf8)
+    let line = metrics.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: prefix) }
+    return line.flatMap { Double(String(decoding: $0.dropFirst(prefix.count), as: UTF8.self)) }
+}

@@ -1,0 +1,252 @@
+package import ArgumentParser
+import Base
+import Foundation
+// The options shared by the commands that measure a cluster. All are optional. Those that LoadGen only passes on, such
+// as `--io`, are validated by the servers.
+import LabCluster
+import LabKit
+package import LoadCore
+
+package struct LabOptions: ParsableArguments {
+    @Option(help: "Use this running cluster instead of starting one: any address of any node, host:port,…")
+    package var endpoints: String?
+
+    /// For the self-test: the address of a server that only knows SET and GET.
+    @Option(help: .hidden)
+    var scriptedServer: String?
+
+    /// Measures only the headline rows, so that `compare security` has time for more blocks.
+    @Flag(help: .hidden)
+    var headlineOnly = false
+
+    @Option(help: "Nodes of the embedded cluster (default: 3).")
+    package var nodes: Int?
+
+    @Option(help: "Seconds of each measured window (default: the suite's).")
+    package var duration: Double?
+
+    @Option(help: "Clients of the closed loops (default: 64).")
+    package var clients: Int?
+
+    @Option(help: "Bytes of a key-value value (default: 256).")
+    var valueSize: Int?
+
+    @Option(help: "Partitions that ingest writes to at once (default: 6).")
+    package var partitions: Int?
+
+    @Option(help: "Faults to inject (default: 3, failover: 30).")
+    package var trials: Int?
+
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
+    package var io: String?
+
+    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.")
+    package var allocator: String?
+
+    @Option(help: "The servers' storage engine: lsm or hashlog.")
+    package var engine: String?
+
+    @Option(help: "How the servers talk to each other: tcp or grpc.")
+    package var transport: String?
+
+    @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
+    package var security = SecurityLevel.off
+
+    @OptionGroup(title: "A secured cluster that runs already") var access: AccessOptions
+
+    @Option(
+        help: """
+            What the servers' disks do wrong, as their own --fault takes it; for failover also what happens to the \
+            leader: kill, pause, partition, partition-in, partition-out, graceful, transfer, disk-stall; or to each \
+            node in turn: rolling-restart.
+            """)
+    package var fault: String?
+
+    @Option(help: "Between the nodes: loopback, proxy (cuts, delays, breaks) or namespaces (cuts; needs root).")
+    package var network: String?
+
+    @Option(help: "Seed of keys, values and choices (default: random, printed).")
+    package var seed: UInt64?
+
+    @Option(help: "Folder for results.")
+    package var results = "Results"
+
+    @Option(help: "A word to find the run by.")
+    package var name: String?
+
+    @Option(help: "How standard error shows the run under way.")
+    package var progress = ProgressStyle.auto
+
+    @OptionGroup package var live: LiveOptions
+
+    @Flag(help: "Write no result files.")
+    package var noWrite = false
+
+    @Flag(help: "Print the results as JSON, as in run.json, in place of the table.")
+    package var json = false
+
+    @Flag(help: "Shorter windows: about 20 seconds.")
+    package var quick = false
+
+    @Flag(help: "Kill no leaders under load; the restart of every node before the check stays.")
+    var noFailover = false
+
+    @Flag(help: "With --endpoints failover may move the leadership of the keys from member to member.")
+    var allowFaults = false
+
+    @Flag(help: "Keep the embedded cluster's data and logs.")
+    package var keepData = false
+
+    @Flag(help: "Exit with 4 when the run is not valid.")
+    package var strict = false
+
+    @Flag(help: "Run a debug build as it is; the run is marked invalid.")
+    package var debugOk = false
+
+    package init() {}
+
+    /// Returns the options to pass to the servers, which validate the values.
+    /// - Parameter diskFaults: for the servers' --fault.
+    private func serverArguments(diskFaults: [String]) -> [String] {
+        let disk = diskFaults.isEmpty ? nil : diskFaults.joined(separator: ",")
+        return [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport), ("fault", disk)]
+            .flatMap { name, word in word.map { ["--" + name, $0] } ?? [] }
+    }
+
+    /// Splits the values of --fault into leader faults and disk faults.
+    private func faults(_ kind: SuitePlan.Kind) -> (leader: [LeaderFault], disk: [String]) {
+        let words = (fault ?? "").split(separator: ",").map(String.init)
+        guard kind == .failover else { return ([], words) }
+        return (words.compactMap(LeaderFault.init(rawValue:)), words.filter { LeaderFault(rawValue: $0) == nil })
+    }
+
+    /// The plans that these options ask for: one for each fault of a failover.
+    package func plans(_ kind: SuitePlan.Kind, command: [String]) throws(LoadGenError) -> [SuitePlan] {
+        var plan = try plan(kind, command: command)
+        let faults = faults(kind).leader
+        guard !faults.isEmpty else { return [plan] }
+        var plans: [SuitePlan] = []
+        for fault in faults {
+            plan.fault = fault
+            plan.network = try network(needsPartitions: fault.needsPartitions)
+            plan.serverArguments = serverArguments(diskFaults: self.faults(kind).disk + fault.diskFaults)
+            plans.append(plan)
+        }
+        return plans
+    }
+
+    /// Returns the requested network, or by default the simplest one that is sufficient.
+    private func network(needsPartitions: Bool) throws(LoadGenError) -> NetworkKind {
+        guard let network else { return needsPartitions ? .proxy : .loopback }
+        guard let kind = NetworkKind(rawValue: network) else {
+            let words = NetworkKind.allCases.map(\.rawValue).joined(separator: ", ")
+            throw LoadGenError.usage("'\(network)' is not a --network; use one of \(words)")
+        }
+        guard !needsPartitions || kind != .loopback else {
+            throw LoadGenError.usage("--network loopback can't be cut, and this needs partitions; leave it out")
+        }
+        guard kind != .namespaces || NamespaceNetwork.isPossible else {
+            throw LoadGenError.usage("--network namespaces needs root and iproute2; --network proxy needs neither")
+        }
+        return kind
+    }
+
+    /// The plan that these options ask for.
+    package func plan(_ kind: SuitePlan.Kind, command: [String]) throws(LoadGenError) -> SuitePlan {
+        let seed = seed ?? UInt64.random(in: 0..<1_000_000_000)
+        var plan = SuitePlan(kind, seed: seed, command: command)
+        plan.nodes = nodes ?? 3
+        plan.clients = clients ?? plan.clients
+        plan.valueBytes = valueSize ?? plan.valueBytes
+        plan.trials = trials ?? (kind == .failover ? 30 : SuitePlan.trialsQuick)
+        plan.partitions = partitions ?? plan.partitions
+        plan.injectsFaults = !noFailover
+        plan.keepData = keepData
+        plan.progress = progress
+        if endpoints != nil, kind == .failover { plan.fault = .transfer }
+        plan.name = name
+        plan.isHeadlineOnly = headlineOnly
+        plan.security = security
+        plan.serverArguments = serverArguments(diskFaults: faults(kind).disk)
+        plan.network = try network(needsPartitions: kind == .chaos)
+        if kind == .chaos {
+            plan.serverArguments = serverArguments(
+                diskFaults: (fault == nil ? ["power-loss"] : faults(kind).disk) + ["disk-control"])
+        }
+        if let duration {
+            plan.chaosSeconds = duration
+            plan.ingestSeconds = duration
+            plan.writeSeconds = duration
+            plan.readSeconds = duration
+            plan.rowSeconds = duration
+        }
+        try check(plan)
+        return plan
+    }
+
+    private func check(_ plan: SuitePlan) throws(LoadGenError) {
+        try live.check()
+        try LabOptions.check("nodes", plan.nodes, 1...SuitePlan.nodesMax)
+        try LabOptions.check("clients", plan.clients, 1...SuitePlan.clientsMax)
+        try LabOptions.check("value-size", plan.valueBytes, KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax)
+        try LabOptions.check("trials", plan.trials, 1...SuitePlan.trialsMax)
+        try LabOptions.check("partitions", plan.partitions, 1...SuitePlan.partitionsMax)
+        if plan.isAboutFaults, noFailover {
+            throw LoadGenError.usage("\(plan.kind.rawValue) is what --no-failover leaves out: give one of them")
+        }
+        guard plan.writeSeconds >= 0.1, plan.writeSeconds <= 3600 else {
+            throw LoadGenError.usage("--duration must be between 0.1 and 3600 seconds")
+        }
+        if endpoints != nil, nodes != nil {
+            throw LoadGenError.usage("--nodes starts a cluster and --endpoints uses one: give one of them")
+        }
+        guard endpoints == nil || plan.serverArguments.isEmpty else {
+            throw LoadGenError.usage(
+                "\(plan.serverArguments[0]) is for servers that LoadGen starts; "
+                    + "those behind --endpoints have their own options"
+            )
+        }
+        if endpoints != nil, security != .off {
+            throw .usage(
+                "--security is for servers that LoadGen starts; with --endpoints give --ca-file and credentials")
+        }
+        if endpoints == nil, let flag = access.arguments.first {
+            throw .usage("\(flag) needs --endpoints; LoadGen secures its own cluster with --security")
+        }
+        if allowFaults, endpoints == nil || plan.kind != .failover {
+            throw LoadGenError.usage(
+                "--allow-faults is for failover with --endpoints; clusters of LoadGen's own need none")
+        }
+        if endpoints != nil, plan.kind == .failover {
+            guard allowFaults else {
+                throw LoadGenError.usage(
+                    "failover moves the leadership of the cluster behind --endpoints; add --allow-faults to permit it")
+            }
+            guard faults(.failover).leader.allSatisfy({ $0 == .transfer }) else {
+                throw LoadGenError.usage("in a running cluster --fault can only be transfer")
+            }
+        } else if endpoints != nil, plan.isAboutFaults || plan.kind == .partitions || plan.kind == .soak {
+            throw LoadGenError.usage(
+                "\(plan.kind.rawValue) kills nodes, so it needs the embedded cluster: leave --endpoints out")
+        }
+        if plan.isAboutFaults, endpoints == nil, plan.nodes < 3 {
+            throw LoadGenError.usage("\(plan.kind.rawValue) needs at least three nodes")
+        }
+    }
+
+    package static func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
+        guard range.contains(value) else {
+            throw LoadGenError.usage("--\(name) must be between \(range.lowerBound) and \(range.upperBound)")
+        }
+    }
+
+    /// Returns the external server or cluster, if one was given. Blocks the main thread during discovery.
+    package func externalTarget() throws(LoadGenError) -> Target? {
+        if let scriptedServer { return .scripted(try SocketAddress(parsing: scriptedServer)) }
+        guard let endpoints else { return nil }
+        let addresses = endpoints.split(separator: ",").map(String.init)
+        guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
+        ClusterAccess.current = try ClusterAccess(arguments: access.arguments)
+        return .running(try RunningCluster(endpoints: addresses))
+    }
+}

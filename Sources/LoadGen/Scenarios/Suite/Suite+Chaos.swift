@@ -1,0 +1,186 @@
+import Base
+import Foundation
+// Chaos: runs writes, records and contended registers under seeded faults. Then checks that all nodes have the same
+// state, that the history is linearizable, and that nothing was lost.
+package import LabCluster
+import LabKit
+package import LoadCore
+import Synchronization
+
+extension Suite {
+    fileprivate static let chaosWritesPerSecond = 300.0
+    private static let chaosPartitions: UInt32 = 2
+    private static let chaosRecordsPerBatch = 20
+    private static let chaosBatchPause = Duration.milliseconds(40)
+    /// Keys are reserved for this much extra time, because the last fault may outlast the planned duration.
+    private static let chaosDrainSeconds = 60.0
+
+    /// Disturbs a running cluster under load. What was recorded is judged even when the cluster did not come back.
+    package func chaos(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+        let live = LiveCounters()
+        progress.begin(
+            "chaos", "faults of seed \(plan.seed) under load", seconds: plan.chaosSeconds, live: live, loop: .open)
+        let faults = Nemesis.possible(plan.chaosFaults, on: cluster)
+        try explain(plan.chaosFaults.subtracting(faults), remaining: faults)
+        let load = ChaosLoad(self, cluster: cluster, live: live)
+        var nemesis = Nemesis(
+            cluster: cluster, seed: plan.seed, faults: faults, runSeconds: plan.chaosSeconds, progress: progress)
+        var failure: LoadGenError?
+        let started = MonotonicClock.now()
+        do throws(LoadGenError) {
+            try nemesis.run(until: started + UInt64(plan.chaosSeconds * 1e9))
+        } catch {
+            failure = error
+        }
+        var result = ChaosResult(seed: plan.seed)
+        result.events = FaultSpan.events(
+            nemesis.spans, acknowledged: load.acknowledged(since: started), started: started,
+            observedUntil: MonotonicClock.now())
+        for span in nemesis.spans {
+            let fault = "\(span.fault.rawValue) of \(span.nodes.joined(separator: "+"))"
+            progress.recorder.note(fault: fault, from: span.from, until: span.until)
+        }
+        report.chaos = result
+        report.checks += result.checks
+        if failure != nil { cluster.keepData() }
+        do throws(LoadGenError) {
+            try load.finish(into: self, started)
+        } catch {
+            failure = failure ?? error
+        }
+        watchNodes()
+        judge(load.registers.history)
+        save(load.registers.history, in: cluster)
+        if let failure {
+            // The cluster failed, so the records can't be read back.
+            judge(load.records.verdictSoFar)
+            throw failure
+        }
+        recordLog = load.records
+        try converge(cluster)
+    }
+
+    /// Reports the unsupported faults and the reason. Throws if no fault remains.
+    private func explain(_ impossible: Set<ChaosFault>, remaining: Set<ChaosFault>) throws(LoadGenError) {
+        let words = impossible.map(\.rawValue).sorted().joined(separator: ", ")
+        let why = "false clocks need a C compiler (cc), late and breaking links need --network proxy"
+        guard !remaining.isEmpty else { throw LoadGenError.usage("\(words) can't be done here: \(why)") }
+        if !impossible.isEmpty { progress.say("chaos without \(words): \(why)") }
+    }
+
+    static func chaosWrites(_ endpoints: [SocketAddress], seconds: Double) -> OpenLoopPlan {
+        let first = FailoverScenario.firstKey
+        let keys = UInt32(chaosWritesPerSecond * (seconds + chaosDrainSeconds))
+        return OpenLoopPlan(
+            endpoints: endpoints, connectionsPerEndpoint: 8, writesPerSecond: chaosWritesPerSecond,
+            keys: first..<first + keys)
+    }
+
+    func chaosRecords(_ stop: OpenLoopControl) -> IngestPlan {
+        var plan = IngestPlan(
+            endpoints: target.grpcEndpoints, topic: "chaos-\(codec.tagText)",
+            partitions: Suite.chaosPartitions, warmupSeconds: 0, windowSeconds: self.plan.chaosSeconds,
+            seed: codec.seed, timestamp: started.milliseconds)
+        plan.recordsPerBatch = Suite.chaosRecordsPerBatch
+        plan.batchesInFlight = 2
+        plan.pause = Suite.chaosBatchPause
+        plan.isStopped = { stop.isStopping }
+        return plan
+    }
+
+    /// Writes the history as tab-separated values beside the servers' logs. It is kept or removed with them.
+    private func save(_ history: [KeyOperation], in cluster: EmbeddedCluster) {
+        var text = "# seed \(plan.seed): key, action, start, end\n"
+        for operation in history {
+            let end = operation.end.map(String.init) ?? "\(operation.outcome)"
+            text += "\(operation.key)\t\(operation.action)\t\(operation.start)\t\(end)\n"
+        }
+        try? Data(text.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/history.tsv"))
+    }
+
+    /// All nodes must come to the same state at the same index.
+    private func converge(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+        let seconds = Nemesis.recoverySeconds
+        let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
+        var found = StateHashes()
+        while MonotonicClock.now() < deadline {
+            try Interruption.check()
+            try cluster.checkAlive()
+            found = StateHashes.ask(cluster)
+            if found.agree { break }
+            MonotonicClock.sleep(seconds: 0.1)
+        }
+        report.chaos?.hashes = found.byNode
+        progress.say("state hashes: \(found.summary)")
+        report.checks.append(
+            Check("states_converged", passed: found.agree, detail: found.summary, isAboutData: found.isKnown))
+        if !found.agree { cluster.keepData() }
+    }
+}
+
+/// Everything that runs while the nemesis does.
+final class ChaosLoad {
+    let registers: HistoryRecorder
+    let records: RecordLogWorkload
+    private let stop = OpenLoopControl()
+    private let control = OpenLoopControl()
+    private let clients: Task<Void, any Error>
+    private let writing: Task<Void, any Error>
+    private let ingest: Task<IngestOutcome, any Error>
+    private let ingestPlan: IngestPlan
+    private let writes: Mutex<WritesSlot>
+    private let connections: Int
+
+    private struct WritesSlot: ~Copyable {
+        var thread: OpenLoopThread?
+    }
+
+    init(_ suite: Suite, cluster: EmbeddedCluster, live: LiveCounters) {
+        let registers = HistoryRecorder(prefix: "register-\(suite.codec.tagText)")
+        let (endpoints, seed) = (suite.target.grpcEndpoints, suite.plan.seed)
+        self.registers = registers
+        clients = Task { try await registers.run(endpoints: endpoints, seed: seed) }
+        let records = suite.recordLogWorkload(seconds: suite.plan.chaosSeconds)
+        self.records = records
+        writing = Task { try await records.run(endpoints: endpoints) }
+        let plan = suite.chaosRecords(stop)
+        ingestPlan = plan
+        ingest = Task { try await IngestScenario.run(plan, live: LiveCounters()) }
+        let puts = Suite.chaosWrites(cluster.respEndpoints, seconds: suite.plan.chaosSeconds)
+        connections = puts.endpoints.count * puts.connectionsPerEndpoint
+        writes = Mutex(WritesSlot(thread: OpenLoopThread(puts, codec: suite.codec, control: control, live: live)))
+    }
+
+    /// When writes were acknowledged.
+    func acknowledged(since time: UInt64) -> [UInt64] { control.acknowledgements(since: time).map(\.completed) }
+
+    /// Stops the load and adds its ledgers and results to `suite`.
+    func finish(into suite: Suite, _ started: UInt64) throws(LoadGenError) {
+        registers.stop()
+        records.stop()
+        stop.stop()
+        let (clients, writing, ingest) = (clients, writing, ingest)
+        var thread: OpenLoopThread?
+        writes.withLock { slot in swap(&thread, &slot.thread) }
+        guard let thread = thread.take() else { return }
+        let written = try thread.finish()
+        let seconds = MonotonicClock.seconds(from: started, to: MonotonicClock.now())
+        suite.ledgers.append(written.ledger)
+        try Blocking.run { try await clients.value }
+        try Blocking.run { try await writing.value }
+        let rate = Double(written.counts.ok) / seconds
+        var result = ScenarioResult(
+            scenario: "chaos", operation: "put",
+            title: "SET over RESP to all nodes under faults; latency from the intended start, retries included",
+            loop: .open, clients: connections, windowSeconds: seconds, counts: written.counts,
+            operationsPerSecond: rate,
+            payloadBytesPerSecond: rate * Double(KeyValueCodec.keyBytes + suite.codec.valueBytes))
+        result.offeredPerSecond = Suite.chaosWritesPerSecond
+        result.response = LatencySummary(written.response)
+        suite.report.scenarios.append(result)
+        var ingested = try Blocking.run { try await ingest.value }
+        ingested.result.scenario = "chaos_ingest"
+        suite.ingest = (ingestPlan, ingested.ledgers)
+        suite.report.scenarios.append(ingested.result)
+    }
+}

@@ -1,0 +1,402 @@
+import Base
+import Foundation
+import Glibc
+// Runs a suite's steps in order on the main thread, the only thread that starts and stops processes. Even after a
+// failure, the results so far become a report and the child processes are stopped.
+import LabCluster
+package import LabKit
+package import LoadCore
+
+/// Runs a plan against a target and fills a report.
+package final class Suite {
+    package let plan: SuitePlan
+    package var report: RunReport {
+        didSet {
+            if report.measurements > oldValue.measurements { hasMeasured() }
+        }
+    }
+    /// Saves partial results during the run; nil if no results are written.
+    private var partial: PartialRun?
+    private var noise = NoiseLog()
+    package let progress: LoadCore.Progress
+    let target: Target
+    var costs: CostMeter
+    package let codec: KeyValueCodec
+    var ledgers: [KeyValueLedger] = []
+    var ingest: (plan: IngestPlan, ledgers: [IngestLedger])?
+    /// Written and read during the faults; judged at the end of the verification.
+    var recordLog: RecordLogWorkload?
+    /// Nil unless the cluster is external.
+    private(set) var footprint: Footprint?
+    /// Counts elections until faults begin.
+    private var elections: ElectionWatch?
+    private let startedAt: UInt64
+    package let started: WallTime
+
+    /// Reading back may take this long before it counts as failed.
+    private static let verifySeconds = 120.0
+    static let latenessSecondsMax = 0.005
+    /// Time limit of the linearizability check.
+    private static let judgeSeconds = 30.0
+
+    package init(
+        _ plan: SuitePlan, target: Target, report: RunReport, started: WallTime, partial: PartialRun? = nil
+    ) {
+        self.partial = partial
+        self.plan = plan
+        self.target = target
+        costs = CostMeter(read: target.counters)
+        self.report = report
+        self.started = started
+        startedAt = MonotonicClock.now()
+        codec = KeyValueCodec(
+            seed: Suite.keySeed(plan.seed, started: started, process: getpid()), valueBytes: plan.valueBytes)
+        let machine = report.environment
+        let place = target.cluster == nil ? "running cluster" : "embedded \(plan.nodes) nodes"
+        progress = Progress(
+            header: "LoadGen · \(plan.kind.rawValue) · \(place) · \(machine.build) \(machine.shortCommit)"
+                + "\(machine.dirty ? "-dirty" : "") · seed \(plan.seed)",
+            scenarios: Suite.steps(plan, target), style: plan.progress)
+    }
+
+    /// The seed of a run's keys and topics. It includes time and process id, so a repeated seed does not reuse old keys
+    /// in an external cluster. Each part is hashed in turn, so generators with adjacent seeds don't collide.
+    static func keySeed(_ seed: UInt64, started: WallTime, process: pid_t) -> UInt64 {
+        let run = SeededRandom.mix(SeededRandom.mix(seed) ^ UInt64(bitPattern: started.milliseconds))
+        return SeededRandom.mix(run ^ UInt64(truncatingIfNeeded: process))
+    }
+
+    private static func steps(_ plan: SuitePlan, _ target: Target) -> Int {
+        // Skip list, ingest, writes and reads; then the verification.
+        var steps = (plan.runsScenarios ? 4 : 0) + 1
+        if plan.kind == .main, target.respEndpoints.count > 1 { steps += 1 }
+        if plan.kind == .chaos { return 3 }
+        if plan.kind == .groups || plan.rates != nil { return 3 }
+        if let workload = plan.workload?.workload { return workload.reads || workload.mix != nil ? 4 : 3 }
+        if plan.kind == .partitions || plan.kind == .soak { return 2 }
+        if plan.kind == .broker { return 3 + Suite.brokerSteps }
+        if plan.runsScenarios { steps += plan.isHeadlineOnly ? -1 : Suite.brokerSteps }
+        if target.cluster != nil { steps += plan.nodes > 2 && plan.injectsFaults ? 2 : 1 }
+        return steps
+    }
+
+    /// Runs everything. Never throws: failures end up in the report.
+    package func run() -> RunReport {
+        do throws(LoadGenError) {
+            try measure()
+        } catch .interrupted {
+            report.state = .aborted
+        } catch {
+            report.state = .failed
+            report.failure = error.description
+        }
+        closeWatch()
+        report.checks += noise.checks(knowsServers: target.cluster != nil)
+        // Save now, because stopping the servers takes a while.
+        partial?.save(report, seconds: MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()))
+        removeFootprint()
+        let series = course(progress.stop())
+        report.series = series
+        if plan.runsScenarios || plan.kind == .run,
+            let check = series.steadyRate(of: report.scenarios, after: plan.warmupSeconds)
+        {
+            report.checks.append(check)
+        }
+        target.cluster?.close(keepLogs: report.state == .failed || report.dataCheckFailed)
+        report.checks.insert(
+            Check(
+                "release_build", passed: !RunEnvironment.isDebugBuild,
+                detail: "LoadGen was built for \(report.environment.build)"), at: 0)
+        report.seconds = MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now())
+        return report
+    }
+
+    private func removeFootprint() {
+        guard let footprint else { return }
+        progress.say("removing the topics and keys of this run (\(footprint.tag))")
+        do throws(LoadGenError) {
+            try footprint.remove()
+        } catch {
+            progress.say("they are not all gone, the next run goes on with that: \(error)")
+        }
+    }
+
+    private func hasMeasured() {
+        let name = report.curve?.points.last.map { "\(NumberText.rate($0.offeredPerSecond))/s" }
+        let servers = target.cluster?.nodes.compactMap(\.process?.pid) ?? []
+        noise.mark(name ?? report.scenarios.last?.scenario ?? "", processes: servers)
+        partial?.save(report, seconds: MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()))
+    }
+
+    private func measure() throws(LoadGenError) {
+        if let cluster = target.running {
+            progress.recorder.identify(report.identity)
+            progress.say(
+                "the members are \(cluster.grpcEndpoints.joined(separator: ", ")). This run writes "
+                    + "topics that end with -\(codec.tagText) and keys that begin with \(codec.tagText), as fast as "
+                    + "the cluster takes them, and removes them at its end")
+            footprint = try Footprint(in: cluster, tag: codec.tagText) { progress.say($0) }
+        }
+        if plan.runsScenarios, !plan.isHeadlineOnly { try skipList() }
+        if let cluster = target.cluster {
+            try start(cluster)
+            if plan.kind == .partitions { return try manyPartitions(cluster) }
+            if plan.kind == .soak { return try soak(cluster) }
+        }
+        if plan.runsScenarios {
+            try measureBroker()
+            try writeKeys()
+            try readKeys()
+        }
+        if plan.kind == .groups { try consumerGroups() }
+        if plan.kind == .broker { try measureBroker() }
+        if let rates = plan.rates { try measureRates(rates) }
+        if let workload = plan.workload { try measure(workload) }
+        closeWatch()
+        if plan.kind == .chaos, let cluster = target.cluster {
+            try chaos(cluster)
+        } else if plan.kind == .failover, let cluster = target.running {
+            try failover(cluster)
+        } else if let cluster = target.cluster {
+            if !plan.runsScenarios, !plan.isAboutFaults {
+                // These kinds of run inject no faults.
+            } else if !plan.injectsFaults {
+                progress.say("failover was left out, as asked")
+            } else if plan.nodes > 2 {
+                try failover(cluster)
+            } else {
+                progress.say("failover needs three nodes or more: skipped")
+            }
+        }
+        // With several generators, each has already verified its own writes.
+        if plan.workload?.generators ?? 1 == 1 { try verify() }
+    }
+
+    private func start(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+        progress.begin("start", "\(plan.nodes) server processes", seconds: 2, live: nil)
+        try cluster.startAll()
+        if let security = cluster.security { ClusterAccess.current = try security.admitClients(to: cluster) }
+        let leader = try cluster.waitForLeader()
+        watchNodes()
+        if plan.runsScenarios || plan.kind == .run { elections = ElectionWatch(cluster.nodes.map(\.probe)) }
+        let facts = ServerFacts.ask(cluster.nodes[leader].probe)
+        report.identity.backend = facts.backend
+        report.identity.allocator = facts.allocator
+        report.identity.durability = facts.durability
+        report.identity.engine = facts.engine
+        report.identity.transport = facts.transport
+        report.identity.fault = facts.fault
+        progress.recorder.identify(report.identity)
+        report.nameRun(started: started)
+    }
+
+    /// Stops the election watch and checks that load alone caused no election.
+    private func closeWatch() {
+        guard let watch = elections else { return }
+        elections = nil
+        let (groups, elections) = watch.stop()
+        report.checks.append(
+            Check(
+                "no_needless_election", passed: elections == 0,
+                detail: "\(elections) elections in \(groups) groups without a fault", voidsRun: false))
+    }
+
+    func watchNodes() {
+        progress.watch(target.cluster?.nodes.compactMap { node in node.process.map { (node.name, $0.pid) } } ?? [])
+    }
+
+    private func skipList() throws(LoadGenError) {
+        let live = LiveCounters()
+        let isShort = plan.kind == .quick || RunEnvironment.isDebugBuild
+        progress.begin("skiplist", "in key order and at random, in process", seconds: isShort ? 1 : 4, live: live)
+        // Added together: the noise of the machine is judged per addition, and one list may take only milliseconds.
+        var results: [ScenarioResult] = []
+        for list in SkipListScenario.all(isShort: isShort) { results += try list.run(seed: plan.seed, live: live) }
+        report.scenarios += results
+    }
+
+    func ingestRecords() throws(LoadGenError) {
+        let live = LiveCounters()
+        let plan = IngestPlan(
+            endpoints: target.grpcEndpoints, topic: "ingest-\(codec.tagText)",
+            partitions: UInt32(self.plan.partitions),
+            warmupSeconds: self.plan.warmupSeconds, windowSeconds: self.plan.ingestSeconds, seed: codec.seed,
+            timestamp: started.milliseconds)
+        progress.begin(
+            "ingest", "100 B records, batches of 1000, acks=quorum",
+            seconds: plan.warmupSeconds + plan.windowSeconds,
+            live: live)
+        costs.begin(live)
+        let outcome = try Blocking.run { try await IngestScenario.run(plan, live: live) }
+        ingest = (plan, outcome.ledgers)
+        add(outcome.result, outcome.firstError)
+    }
+
+    private func keyValuePlan(
+        _ endpoints: [SocketAddress], _ name: String, _ seconds: Double
+    ) -> KeyValuePlan {
+        KeyValuePlan(
+            endpoints: endpoints, target: name, clients: plan.clients,
+            threads: max(1, report.environment.vcpus / 2), warmupSeconds: plan.warmupSeconds, windowSeconds: seconds,
+            seed: codec.seed)
+    }
+
+    /// The leader of the key-value group, or every endpoint when nobody can tell.
+    func leaderPlan(_ seconds: Double) throws(LoadGenError) -> KeyValuePlan {
+        guard let leader = try target.keyLeader() else {
+            return keyValuePlan(target.respEndpoints, "all nodes", seconds)
+        }
+        return keyValuePlan([leader], "the leader", seconds)
+    }
+
+    private func writeKeys() throws(LoadGenError) {
+        try footprint?.cover { $0.written = KeyValueScenario.keys }
+        let live = LiveCounters()
+        progress.begin(
+            "kv_write", "\(plan.clients) clients, closed loop", seconds: plan.warmupSeconds + plan.writeSeconds,
+            live: live)
+        costs.begin(live)
+        let written = try KeyValueScenario.write(try leaderPlan(plan.writeSeconds), codec: codec, live: live)
+        ledgers += written.ledgers
+        add(written.result, written.firstError)
+        if let check = report.scenarios.last?.cost?.syncCheck(durability: report.identity.durability) {
+            report.checks.append(check)
+        }
+        guard let floor = report.floor, let p50 = written.result.service?.value(at: 0.5) else { return }
+        report.checks.append(
+            Check(
+                "above_disk_floor", passed: p50 >= floor.minimumSeconds,
+                detail: "kv_write p50 \(NumberText.milliseconds(p50)) ms, fastest fdatasync "
+                    + "\(NumberText.milliseconds(floor.minimumSeconds)) ms: below it nothing was made durable"))
+    }
+
+    private func readKeys() throws(LoadGenError) {
+        try readKeys("kv_read", try leaderPlan(plan.readSeconds))
+        guard plan.kind == .main, let leader = try target.keyLeader() else { return }
+        let followers = target.respEndpoints.filter { $0 != leader }
+        guard !followers.isEmpty else { return }
+        try readKeys("kv_read_follower", keyValuePlan(followers, "the followers", plan.readSeconds))
+    }
+
+    private func readKeys(_ scenario: String, _ reads: KeyValuePlan) throws(LoadGenError) {
+        let live = LiveCounters()
+        progress.begin(
+            scenario, "\(plan.clients) clients, linearizable", seconds: reads.warmupSeconds + reads.windowSeconds,
+            live: live)
+        costs.begin(live)
+        let read = try KeyValueScenario.read(reads, scenario: scenario, codec: codec, ledgers: ledgers, live: live)
+        add(read.result, read.firstError)
+        checkValues(scenario, read.findings)
+    }
+
+    /// Adds a check that every read of a scenario returned a correct value.
+    func checkValues(_ scenario: String, _ findings: [ReadFindings]) {
+        let wrong = findings.reduce(0) { $0 + $1.lost + $1.corrupt }
+        let example = findings.lazy.compactMap(\.examples.first).first
+        report.checks.append(
+            Check(
+                "\(scenario)_values", passed: wrong == 0,
+                detail: example ?? "every value read was the newest acknowledged one", isAboutData: true))
+    }
+
+    /// - Parameter seconds: the workload's maximum duration.
+    func recordLogWorkload(seconds: Double) -> RecordLogWorkload {
+        RecordLogWorkload(topic: "record-log-\(codec.tagText)", seed: plan.seed, seconds: seconds)
+    }
+
+    /// Checks that the history is linearizable and adds the verdict to the report.
+    package func judge(_ history: [KeyOperation]) {
+        var checker = LinearizabilityChecker()
+        checker.secondsMax = Suite.judgeSeconds
+        let size = "\(NumberText.grouped(UInt64(history.count))) operations on contended keys"
+        let verdict = checker.check(history)
+        switch verdict {
+        case .linearizable: progress.say("linearizable: yes (\(size))")
+        case .violated(let key, _):
+            progress.say("linearizable: NO, see \(key) (\(size))")
+            for position in checker.witness(of: key, in: history) {
+                let operation = history[position]
+                let end = operation.end.map(String.init) ?? "unknown"
+                progress.say("  \(operation.action) from \(operation.start) to \(end)")
+            }
+        case .unknown(let key): progress.say("linearizable: unknown, \(key) takes too long to judge (\(size))")
+        }
+        if case .unknown = verdict {
+            report.checks.append(Check("history_judged", passed: false, detail: size, voidsRun: false))
+        } else {
+            let passed = verdict == .linearizable && !history.isEmpty
+            report.checks.append(Check("history_linearizable", passed: passed, detail: size, isAboutData: true))
+        }
+    }
+
+    private func verify() throws(LoadGenError) {
+        let live = LiveCounters()
+        progress.begin("verify", "reading back the tracked writes", seconds: 5, live: live)
+        if let unverifiedRowsNote { progress.say("verify: \(unverifiedRowsNote)") }
+        var result = VerificationResult(afterRestart: target.cluster != nil)
+        if let cluster = target.cluster {
+            progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
+            for index in cluster.nodes.indices { _ = cluster.kill(index) }
+            try cluster.startAll()
+            _ = try cluster.waitForLeader()
+            watchNodes()
+        }
+        let begun = MonotonicClock.now()
+        let keys = ledgers.filter { !$0.touched.isEmpty }
+        if !keys.isEmpty {
+            let reads = keyValuePlan(target.respEndpoints, "all nodes", 0)
+            let findings = try KeyValueScenario.verify(
+                reads, codec: codec, ledgers: keys, seconds: Suite.verifySeconds, live: live)
+            for finding in findings {
+                result.keysChecked += finding.checked
+                result.keysLost += finding.lost
+                result.keysCorrupt += finding.corrupt
+                result.unknownFound += finding.unknownApplied
+                for example in finding.examples { result.note(example) }
+            }
+        }
+        if let ingest {
+            let before = result
+            result = try Blocking.run {
+                try await IngestVerification.run(ingest.plan, ledgers: ingest.ledgers, live: live, into: before)
+            }
+        }
+        if let recordLog {
+            let endpoints = target.grpcEndpoints
+            judge(try Blocking.run { try await recordLog.verdict(endpoints: endpoints) })
+        }
+        result.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
+        report.verification = result
+        checkVerification(result)
+    }
+
+    /// Prints the log checker's verdict and adds it to the report.
+    package func judge(_ log: LogVerdict) {
+        progress.say(log.line)
+        for example in log.examples { progress.say("  \(example)") }
+        report.checks.append(log.check)
+    }
+
+    private func checkVerification(_ result: VerificationResult) {
+        report.checks.append(
+            Check(
+                "acknowledged_writes_present", passed: result.lost == 0 && result.corrupt == 0,
+                detail: "\(result.lost) lost, \(result.corrupt) corrupt of "
+                    + "\(result.keysChecked) keys and \(result.recordsChecked) records"
+                    + (unverifiedRowsNote.map { "; \($0)" } ?? ""), isAboutData: true))
+        report.checks.append(
+            Check(
+                "no_duplicate_records", passed: result.recordsDuplicated == 0,
+                detail: "\(result.recordsDuplicated) records appear twice"))
+    }
+
+    /// Without a fault every operation has to succeed.
+    func checkOutcomes(_ result: ScenarioResult, _ firstError: String?) {
+        let failed = result.counts.error + result.counts.unknown
+        report.checks.append(
+            Check(
+                "\(result.scenario)_outcomes", passed: failed == 0 && result.counts.ok > 0,
+                detail: "\(result.counts.ok) ok, \(result.counts.error) refused, \(result.counts.unknown) unknown"
+                    + (firstError.map { "; first: \($0)" } ?? "")))
+    }
+}

@@ -1,0 +1,90 @@
+// How long each part of a run takes and how large it is: the numbers behind `main` and `quick`.
+package import LabCluster
+import LabKit
+package import LoadCore
+
+/// What a run does.
+package struct SuitePlan: Hashable, Sendable {
+    package enum Kind: String, Hashable, Sendable {
+        case main, quick, failover, chaos, broker, groups, partitions, soak, search, sweep, run
+    }
+
+    package var kind: Kind
+    package var nodes = 3
+    package var clients = clientsUsual
+    package var valueBytes = 256
+    package var trials = trialsQuick
+    /// Partitions of the ingest topic.
+    package var partitions = 6
+    /// Whether leaders are killed under load.
+    package var injectsFaults = true
+    package var seed: UInt64
+    /// Measured windows, in seconds; each has a warm-up in front of it.
+    var ingestSeconds = 5.0
+    package var writeSeconds = 8.0
+    var readSeconds = 5.0
+    package var warmupSeconds = 1.0
+    /// The window of each broker row after ingest.
+    var rowSeconds = 3.0
+    var rowWarmupSeconds = 0.5
+    /// The duration of chaos and soak.
+    package var chaosSeconds = 60.0
+    /// The faults that chaos may inject.
+    package var chaosFaults = Set(ChaosFault.allCases)
+    /// Undisturbed load before each fault of a failover.
+    var settleSeconds = 1.0
+    /// The fault of each trial of a failover. It hits the leader, except in a rolling restart.
+    package var fault = LeaderFault.kill
+    /// Connections to each node during a failover. Each carries one write at a time.
+    var failoverConnections = OpenLoopPlan.connectionsPerEndpointDefault
+    /// The network between the nodes.
+    package var network = NetworkKind.loopback
+    /// Set for `search` and `sweep`.
+    package var rates: RatePlan?
+    /// Set for `run`.
+    package var workload: WorkloadPlan?
+    package var keepData = false
+    package var progress = ProgressStyle.auto
+    /// Extra command-line options for each server.
+    package var serverArguments: [String] = []
+    /// Applies to the embedded cluster only.
+    package var security = SecurityLevel.off
+    /// Leaves out the skip list and the broker's rows after ingest.
+    var isHeadlineOnly = false
+    package var name: String?
+    package var command: [String]
+
+    static let clientsUsual = 64
+    /// Enough to see that a fault is survived.
+    package static let trialsQuick = 3
+    /// Bounds that keep a run's ledger within memory and its table readable.
+    package static let clientsMax = 10_000
+    static let valueBytesMax = 1 << 20
+    static let trialsMax = 1000
+    package static let nodesMax = 9
+    package static let partitionsMax = 1000
+
+    init(_ kind: Kind, seed: UInt64, command: [String]) {
+        self.kind = kind
+        self.seed = seed
+        self.command = command
+        if kind == .quick { shorten() }
+    }
+
+    /// Shortens the windows for a smoke test, except `chaosSeconds`.
+    package mutating func shorten() {
+        ingestSeconds = 2
+        writeSeconds = 3
+        readSeconds = 2
+        warmupSeconds = 0.5
+        settleSeconds = 0.4
+        rowSeconds = 0.8
+        rowWarmupSeconds = 0.2
+        // A smoke test must pass on a slow disk: two nodes carry 1,000 writes a second that take 250 ms each.
+        failoverConnections = 128
+    }
+
+    package var runsScenarios: Bool { kind == .main || kind == .quick }
+    /// Whether the run loads the cluster only to test faults.
+    var isAboutFaults: Bool { kind == .failover || kind == .chaos }
+}

@@ -1,0 +1,108 @@
+import Base
+import Foundation
+import Glibc
+// `LoadGen run --workers`: the same workload from several processes, for clusters that one generator can't keep busy.
+// Each is a run of its own, with keys and topics of its own, that reads back what it wrote; this one merges them.
+import LabCluster
+import LabKit
+package import LoadCore
+
+extension Suite {
+    /// Time allowed outside the measured window, for preloading and verification.
+    private static let generatorSecondsMax = 900.0
+
+    /// Checks of the machine and the build. This process runs them itself and drops the generators' copies.
+    private static let ownChecks: Set<String> = [
+        "release_build", "no_other_load", "no_steal", "no_memory_pressure", "steady_processor",
+    ]
+
+    /// Waits for the other generators, if there are any.
+    func meetOthers() throws(LoadGenError) {
+        guard let point = plan.workload?.meeting else { return }
+        progress.say("waiting for the other generators (\(point.name))")
+        report.meeting = try point.meet(target.grpcEndpoints) { () throws(LoadGenError) in
+            try footprint?.cover { $0.meeting = point.name }
+        }
+    }
+
+    /// Starts the generators and adds what they measured to the report.
+    package func measure(_ workload: WorkloadPlan, by generators: Int) throws(LoadGenError) {
+        let folder = "\(FileManager.default.currentDirectoryPath)/.bench-data/generators-\(getpid())"
+        let claim = try DataClaim(folder)
+        defer {
+            try? FileManager.default.removeItem(atPath: folder)
+            claim.release()
+        }
+        let executable: String
+        do {
+            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+            executable = try PackageCheckout.runningExecutable()
+        } catch {
+            throw .failed("can't start generators in \(folder): \(error)")
+        }
+        progress.begin(
+            workload.workload.row, "\(generators) generators", seconds: plan.warmupSeconds + plan.writeSeconds + 10,
+            live: nil)
+        let results = (0..<generators).map { "\(folder)/\($0)" }
+        do throws(LoadGenError) {
+            _ = try ChildRun.together(
+                executable,
+                results.enumerated().map { number, results in
+                    (arguments(workload, number, of: generators, results: results), results + ".log")
+                },
+                secondsMax: Self.generatorSecondsMax + plan.warmupSeconds + plan.writeSeconds,
+                accepting: [ExitStatus.success.rawValue, ExitStatus.dataLost.rawValue])
+        } catch .failed(let words) {
+            // Take the reason from the report: the output's last line is only a table row or a file name.
+            let failures = results.compactMap { results in
+                (try? Self.part(in: results)).flatMap { $0.state == .failed ? $0.failure : nil }
+            }
+            throw .failed("a generator failed: \(failures.first ?? words)")
+        }
+        var parts: [RunReport] = []
+        for results in results { parts.append(try Self.part(in: results)) }
+        do {
+            try RunMerge.add(parts, to: &report)
+        } catch {
+            throw .failed(error.description)
+        }
+        report.checks.removeAll { Self.ownChecks.contains($0.check) }
+        if !workload.thresholds.isEmpty, let result = report.scenarios.last {
+            checkThresholds(workload.thresholds, of: RatePoint(result))
+        }
+    }
+
+    /// What a generator measured.
+    private static func part(in results: String) throws(LoadGenError) -> RunReport {
+        let runs = (try? FileManager.default.contentsOfDirectory(atPath: results + "/runs")) ?? []
+        guard let run = runs.first else { throw .failed("a generator ended without a result") }
+        return try StoredRun.read("\(results)/runs/\(run)")
+    }
+
+    /// Returns the run's time series. With several generators, their merged scenarios replace this process's own.
+    func course(_ own: RunSeries) -> RunSeries {
+        guard let merged = report.series else { return own }
+        let later = Double(merged.startedMilliseconds - own.startedMilliseconds) / 1000
+        var course = own
+        course.scenarios = merged.scenarios.map { scenario in
+            var moved = ScenarioSeries(scenario: scenario.scenario, loop: scenario.loop)
+            for var point in scenario.points {
+                point.fromSeconds += later
+                moved.append(point)
+            }
+            return moved
+        }
+        return course
+    }
+
+    private func arguments(
+        _ workload: WorkloadPlan, _ number: Int, of generators: Int, results: String
+    ) -> [String] {
+        var line = ["run", workload.workload.rawValue] + WorkloadOptions.shared(in: plan.command)
+        line += ["--endpoints", target.grpcEndpoints.joined(separator: ","), "--results", results]
+        line += ["--seed", "\(plan.seed &+ UInt64(number))", "--meet", "\(codec.tagText)/\(generators)"]
+        line += ClusterAccess.current.arguments
+        if let rate = workload.rate { line += ["--rate", "\(rate / Double(generators))"] }
+        return RunEnvironment.isDebugBuild ? line + ["--debug-ok"] : line
+    }
+}

@@ -1,0 +1,56 @@
+package import ArgumentParser
+import Base
+import Foundation
+// `Server doctor`: checks whether a machine can run a node with the given options, and suggests fixes. It writes only
+// one temporary file, which it removes.
+package import ServerConfig
+
+package struct DoctorCommand: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "doctor", abstract: "Checks whether a machine is fit for a node, and says what to fix.",
+        discussion: """
+            Takes the options of the node, from the command line, the environment and --config. The status is 1 when \
+            a node could not run like this.
+            """)
+
+    @OptionGroup(title: "Options of a node") package var node: NodeOptions
+    @OptionGroup(title: "Security of the calls to peers") var security: SecurityOptions
+
+    package init() {}
+
+    package func run() async throws {
+        let configuration = try node.sources().effective().configuration()
+        let options = try security.clientOptions()
+        var findings = [
+            MachineChecks.openFiles(), MachineChecks.memory(), MachineChecks.ioUring(),
+            MachineChecks.space(in: configuration.data), MachineChecks.syncLatency(in: configuration.data),
+        ]
+        findings += await NetworkChecks(configuration: configuration, options: options).run()
+        var table = TextTable(["CHECK", "FOUND", "VERDICT", "WHAT TO DO"])
+        for finding in findings {
+            table.add([finding.check, finding.found, finding.verdict.rawValue, finding.remedy ?? ""])
+        }
+        StandardOutput.write(table)
+        let bad = findings.filter { $0.verdict == .bad }.map(\.check)
+        guard bad.isEmpty else {
+            throw CommandError.failed("a node can't run well here: see \(bad.joined(separator: ", ")) above")
+        }
+    }
+}
+
+/// What one check has found.
+struct DoctorFinding: Hashable, Sendable {
+    enum Verdict: String, Hashable, Sendable {
+        case good
+        /// A node runs, slower or less safely than it could.
+        case poor
+        /// A node would not start, or not run well. The command fails.
+        case bad
+    }
+
+    var check: String
+    var found: String
+    var verdict: Verdict
+    /// Nil when there is nothing to do.
+    var remedy: String?
+}

@@ -1,0 +1,106 @@
+import FileIO
+import Foundation
+import IOBackend
+import PosixIO
+// The local checks of `Server doctor`: open-file limit, memory, io_uring, disk space and sync latency.
+import ServerConfig
+import StrataNode
+
+enum MachineChecks {
+    /// Durable writes that are timed.
+    private static let syncs = 100
+    private static let mebibyte: UInt64 = 1 << 20
+
+    static func openFiles() -> DoctorFinding {
+        let limit = DescriptorLimit.raise().now
+        let partitions = GroupBudget.partitions(within: limit)
+        let isGood = limit >= 65_536
+        return DoctorFinding(
+            check: "open files", found: "\(limit), enough for \(partitions) partitions",
+            verdict: limit < 1024 ? .bad : isGood ? .good : .poor,
+            remedy: isGood ? nil : "raise the hard limit to 65536 or more (ulimit -Hn, LimitNOFILE)")
+    }
+
+    static func memory() -> DoctorFinding {
+        let text = (try? String(contentsOfFile: "/proc/meminfo", encoding: .utf8)) ?? ""
+        let line = text.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
+        let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
+        // The container's limit (cgroup v2); "max" if there is none.
+        let bound = (try? String(contentsOfFile: "/sys/fs/cgroup/memory.max", encoding: .utf8))
+            .flatMap { UInt64($0.trimmingCharacters(in: .whitespacesAndNewlines)) }
+        guard let available = [machine, bound].compactMap({ $0 }).min() else {
+            return DoctorFinding(check: "memory", found: "unknown", verdict: .poor, remedy: "mount /proc")
+        }
+        let megabytes = available / mebibyte
+        return DoctorFinding(
+            check: "memory", found: "\(megabytes) MiB available",
+            verdict: megabytes < 256 ? .bad : megabytes < 1024 ? .poor : .good,
+            remedy: megabytes < 1024 ? "give the node 1 GiB or more" : nil)
+    }
+
+    static func ioUring() -> DoctorFinding {
+        let backend = IOBackend(.auto)
+        let isThere = backend.kind == .uring
+        return DoctorFinding(
+            check: "io_uring", found: backend.reason, verdict: isThere ? .good : .poor,
+            remedy: isThere
+                ? nil : "allow it (sysctl kernel.io_uring_disabled=0, the container's seccomp profile), or leave it")
+    }
+
+    static func space(in folder: String) -> DoctorFinding {
+        let place = existing(folder)
+        guard let space = (try? PosixFileSystem().space(at: place)).flatMap({ $0 }) else {
+            return DoctorFinding(
+                check: "disk space", found: "\(place) can't be looked at", verdict: .bad, remedy: "give another --data")
+        }
+        let free = "\(space.freeBytes / mebibyte) of \(space.totalBytes / mebibyte) MiB free"
+        let isLow = space.freeBytes < min(256 * mebibyte, space.totalBytes / 20)
+        let isTight = space.freeBytes < space.totalBytes / 5
+        return DoctorFinding(
+            check: "disk space", found: free, verdict: isLow ? .bad : isTight ? .poor : .good,
+            remedy: isLow || isTight ? "free some: a node takes no writes while its disk is nearly full" : nil)
+    }
+
+    /// Times small durable writes, one after the other, as a log does them.
+    static func syncLatency(in folder: String) -> DoctorFinding {
+        let (place, check) = (existing(folder), "disk sync")
+        let path = "\(place)/strata-doctor-\(UUID().uuidString)"
+        let fileSystem = PosixFileSystem()
+        defer { try? fileSystem.remove(path) }
+        do {
+            let file = try fileSystem.open(path, .create)
+            let page = [UInt8](repeating: 1, count: 4096)
+            let clock = ContinuousClock()
+            var times: [Duration] = []
+            for number in 0..<syncs {
+                times.append(
+                    try clock.measure {
+                        try file.write(bytes: page, at: UInt64(number * page.count), durability: .power)
+                    })
+            }
+            times.sort()
+            let (median, worst) = (milliseconds(times[syncs / 2]), milliseconds(times[syncs - 2]))
+            let verdict: DoctorFinding.Verdict = median > 100 ? .bad : median > 10 || worst > 100 ? .poor : .good
+            return DoctorFinding(
+                check: check, found: "median \(text(median)) ms, 99th percentile \(text(worst)) ms", verdict: verdict,
+                remedy: verdict == .good
+                    ? nil : "each write waits for it: use a faster disk, or one that nobody shares")
+        } catch {
+            return DoctorFinding(
+                check: check, found: "\(error)", verdict: .bad, remedy: "let this user write there, or give --data")
+        }
+    }
+
+    /// The folder, or the nearest one above it that exists.
+    private static func existing(_ folder: String) -> String {
+        var url = URL(fileURLWithPath: folder)
+        while !FileManager.default.fileExists(atPath: url.path), url.path != "/" { url.deleteLastPathComponent() }
+        return url.path
+    }
+
+    private static func milliseconds(_ duration: Duration) -> Double {
+        duration / .milliseconds(1)
+    }
+
+    private static func text(_ milliseconds: Double) -> String { String(format: "%.2f", milliseconds) }
+}

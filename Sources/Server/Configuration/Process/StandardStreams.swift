@@ -1,0 +1,160 @@
+// Standard input and output for the commands, as lines of raw bytes. Reading blocks, so it runs outside Swift's thread
+// pool. Each line is written at once, because a user may be watching.
+package import Base
+import Dispatch
+import Glibc
+import Synchronization
+
+/// Lines from standard input.
+///
+/// One reader; a call must have ended before the next begins.
+package actor StandardInput {
+    package static let lineBytesMax = 1024 * 1024
+    private static let readBytes = 64 * 1024
+    /// The interval between checks for cancellation.
+    private static let pollMilliseconds: Int32 = 100
+
+    private final class CancelledFlag: Sendable {
+        private let flag = Atomic<Bool>(false)
+        var isSet: Bool { flag.load(ordering: .acquiring) }
+        func set() { flag.store(true, ordering: .releasing) }
+    }
+
+    private let descriptor: Int32
+    private let name: String
+    private let queue = DispatchQueue(label: "standard input")
+    private var partial: [UInt8] = []
+    private var isAtEnd = false
+
+    /// `name` identifies the input in error messages.
+    package init(descriptor: Int32 = STDIN_FILENO, name: String = "standard input") {
+        self.descriptor = descriptor
+        self.name = name
+    }
+
+    /// The lines that one read completes, without their line feeds: many from a file, one from a keyboard; nil at the
+    /// end.
+    /// - Throws: `CommandError` when a line is too long, or reading fails.
+    package func nextLines() async throws -> [[UInt8]]? {
+        while !isAtEnd {
+            let received = try await read()
+            guard !received.isEmpty else {
+                isAtEnd = true
+                defer { partial = [] }
+                return partial.isEmpty ? nil : [partial]
+            }
+            var lines: [[UInt8]] = []
+            for chunk in received.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
+                // Every part but the first follows a line feed.
+                if chunk.startIndex != received.startIndex {
+                    lines.append(partial)
+                    partial = []
+                }
+                partial += chunk
+                guard partial.count <= Self.lineBytesMax else {
+                    throw CommandError.failed(
+                        "a line of \(name) has more than \(Self.lineBytesMax) bytes; send shorter records")
+                }
+            }
+            if !lines.isEmpty { return lines }
+        }
+        return nil
+    }
+
+    /// Ends within a moment when the task is cancelled, whatever the other end does.
+    private func read() async throws -> [UInt8] {
+        let isCancelled = CancelledFlag()
+        return try await withTaskCancellationHandler {
+            try await read(unless: isCancelled)
+        } onCancel: {
+            isCancelled.set()
+        }
+    }
+
+    private func read(unless isCancelled: CancelledFlag) async throws -> [UInt8] {
+        let (descriptor, name) = (descriptor, name)
+        return try await withCheckedThrowingContinuation { continuation in
+            queue.async {
+                var buffer = [UInt8](repeating: 0, count: Self.readBytes)
+                while true {
+                    if isCancelled.isSet { return continuation.resume(throwing: CancellationError()) }
+                    var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+                    if poll(&waiting, 1, Self.pollMilliseconds) == 0 { continue }
+                    let count = Glibc.read(descriptor, &buffer, buffer.count)
+                    if count >= 0 { return continuation.resume(returning: Array(buffer[..<count])) }
+                    guard errno == EINTR else {
+                        let reason = String(cString: strerror(errno)).lowercased()
+                        return continuation.resume(throwing: CommandError.failed("\(name) can't be read: \(reason)"))
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Standard output, one line of bytes at a time.
+package enum StandardOutput {
+    /// The first failure of a write, for ``check()``.
+    private static let failure = Atomic<Int32>(0)
+
+    /// Writes and flushes a line. False when nothing more can be written.
+    @discardableResult
+    package static func write(_ line: [UInt8]) -> Bool {
+        guard let failure = write(line + [UInt8(ascii: "\n")], to: STDOUT_FILENO) else { return true }
+        _ = Self.failure.compareExchange(expected: 0, desired: failure, ordering: .relaxed)
+        return false
+    }
+
+    @discardableResult
+    package static func write(_ line: String) -> Bool {
+        write(Array(line.utf8))
+    }
+
+    package static func write(_ table: TextTable) {
+        for line in table.lines { guard write(line) else { return } }
+    }
+
+    /// Fails when something could not be written, unless the reader has gone, as `head` does.
+    package static func check() throws(CommandError) {
+        let code = failure.load(ordering: .relaxed)
+        guard code == 0 || code == EPIPE else {
+            throw .failed("standard output can't be written: \(String(cString: strerror(code)).lowercased())")
+        }
+    }
+
+    /// Writes all bytes.
+    /// - Returns: `errno` on failure; nil on success.
+    package static func write(_ bytes: [UInt8], to descriptor: Int32) -> Int32? {
+        bytes.withUnsafeBytes { bytes in
+            var written = 0
+            while written < bytes.count {
+                let count = Glibc.write(descriptor, bytes.baseAddress! + written, bytes.count - written)
+                if count < 0, errno == EINTR { continue }
+                guard count > 0 else { return count < 0 ? errno : EIO }
+                written += count
+            }
+            return nil
+        }
+    }
+}
+
+/// Writes to standard error and ignores failures. Foundation's `FileHandle` would crash the process instead, for
+/// example when the log's disk is full.
+package enum StandardError {
+    package static func write(_ text: String) {
+        _ = StandardOutput.write(Array(text.utf8), to: STDERR_FILENO)
+    }
+}
+
+/// Prepares the standard streams before the program opens any file.
+package enum StandardStreams {
+    /// Opens `/dev/null` in place of each closed stream, so that no file or socket gets the stream's descriptor. Using
+    /// such a stream still fails. Also ignores SIGPIPE, so that a closed pipe fails only the write.
+    package static func prepare() {
+        signal(SIGPIPE, SIG_IGN)
+        for stream in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(stream, F_GETFD) < 0 {
+            // `open` returns the lowest free descriptor, which is `stream`.
+            _ = open("/dev/null", stream == STDIN_FILENO ? O_WRONLY : O_RDONLY)
+        }
+    }
+}

@@ -1,0 +1,74 @@
+// What a node is told about authentication, the audit log and rates. A node must never require credentials while it
+// still accepts them in plain text.
+
+/// Whether callers must say who they are. A running cluster goes through the modes in this order.
+package enum AuthMode: String, CaseIterable, Sendable {
+    /// Credentials are ignored.
+    case off
+    /// Credentials are checked if they are given. A caller without any may do everything.
+    case optional
+    case require
+}
+
+/// The values of ``Setting/ofAccess``.
+package struct AccessSettings: Sendable {
+    /// What one node, client or user may use in a second; 0 for no limit.
+    package struct Rate: Hashable, Sendable {
+        package var requests: UInt64 = 0
+        package var bytes: UInt64 = 0
+
+        package init(requests: UInt64 = 0, bytes: UInt64 = 0) {
+            self.requests = requests
+            self.bytes = bytes
+        }
+    }
+
+    package var mode = AuthMode.off
+    /// Holds the one-time token for the first administrator; nil if the node makes one.
+    package var bootstrapFile: String?
+    /// Nil: no audit log.
+    package var auditFile: String?
+    package var nodeRate = Rate()
+    package var clientRate = Rate()
+    package var userRate = Rate()
+    /// 0: no limit.
+    package var userConnectionsMax = 0
+    /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. No flag sets them. The
+    /// node derives them from its HTTP addresses when it is neither secured nor started with --insecure-listen.
+    package var hostNames: Set<String>?
+
+    package init(
+        mode: AuthMode = .off, bootstrapFile: String? = nil, auditFile: String? = nil, nodeRate: Rate = Rate(),
+        clientRate: Rate = Rate(), userRate: Rate = Rate(), userConnectionsMax: Int = 0, hostNames: Set<String>? = nil
+    ) {
+        self.mode = mode
+        self.bootstrapFile = bootstrapFile
+        self.auditFile = auditFile
+        self.nodeRate = nodeRate
+        self.clientRate = clientRate
+        self.userRate = userRate
+        self.userConnectionsMax = userConnectionsMax
+        self.hostNames = hostNames
+    }
+}
+
+extension AccessSettings {
+    /// - Parameters:
+    ///   - text: the checked value of a setting.
+    ///   - data: the data folder.
+    package init(_ text: (Setting) throws -> String?, tls: TLSMode?, data: String) throws {
+        func number(_ setting: Setting) throws -> UInt64 { try text(setting).flatMap { UInt64($0) } ?? 0 }
+        self.init()
+        mode = try text(.authMode).flatMap { AuthMode(rawValue: $0) } ?? (tls == .require ? .require : .off)
+        guard mode != .require || tls == .require else {
+            throw ServerError.configuration(
+                "--auth-mode require needs TLS with --tls-mode require, or passwords would travel in plain text")
+        }
+        bootstrapFile = try text(.authBootstrapFile)
+        auditFile = try text(.auditFile) ?? (mode == .off ? nil : data + "/audit.log")
+        nodeRate = try .init(requests: number(.limitRequests), bytes: number(.limitBytes))
+        clientRate = try .init(requests: number(.limitClientRequests), bytes: number(.limitClientBytes))
+        userRate = try .init(requests: number(.limitUserRequests), bytes: number(.limitUserBytes))
+        userConnectionsMax = Int(clamping: try number(.limitUserConnections))
+    }
+}

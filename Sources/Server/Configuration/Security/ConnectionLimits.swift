@@ -1,0 +1,68 @@
+// The bounds of accepted connections. A stranger is a connection that has not proved anything yet: its TLS handshake is
+// not done, or the node is secured and has seen no good credentials on it. Strangers have bounds of their own, because
+// they must never use up the room of clients and peers.
+package import NIOCore
+
+/// Limits of all listeners of a node together.
+package struct ConnectionLimits: Hashable, Sendable {
+    /// How long a connection may be a stranger.
+    package static let strangerTimeMax = TimeAmount.seconds(10)
+    /// After so many bytes of a stranger, with its handshake, the node stops reading. A whole TLS record fits.
+    package static let strangerBytesMax = 32 * 1024
+    /// The largest head of an HTTP request.
+    package static let httpHeadBytesMax = 256 * 1024
+    /// Strangers on the HTTP port that may send the largest head instead, at one time: credentials may come last.
+    package static let longHeadsMax = 32
+    /// Open HTTP/2 streams of all strangers of a secured node.
+    package static let strangerStreamsMax = 4096
+    /// Bytes that have arrived of unfinished gRPC messages, from all clients of a secured node.
+    package static let unfinishedBytesMax = 256 * 1024 * 1024
+    /// On a node with certificates, a client whose write buffer is full must read ``readerBytesMin`` per period.
+    package static let readerPeriod = TimeAmount.seconds(30)
+    package static let readerBytesMin = 32 * 1024
+    /// How long a client may take to send one request.
+    package static let requestTimeMax = TimeAmount.seconds(120)
+
+    /// Connections of clients; 0: no limit.
+    package var connectionsMax = 30_000
+    /// The same from one IP address.
+    package var clientConnectionsMax = 0
+    /// Strangers that have sent nothing, and so have no TLS state.
+    package var silentStrangersMax = 2048
+    package var speakingStrangersMax = 1024
+
+    package init() {}
+
+    /// These limits, with a quarter of the process's descriptors at most for strangers.
+    package func within(descriptors: UInt64) -> ConnectionLimits {
+        var limits = self
+        let share = max(1, Int(clamping: descriptors / 8))
+        limits.silentStrangersMax = min(silentStrangersMax, share)
+        limits.speakingStrangersMax = min(speakingStrangersMax, share)
+        return limits
+    }
+}
+
+extension ConnectionLimits {
+    /// - Parameter text: the checked value of a setting.
+    package init(_ text: (Setting) throws -> String?) rethrows {
+        self.init()
+        if let count = try text(.limitConnections).flatMap({ Int($0) }) { connectionsMax = count }
+        if let count = try text(.limitClientConnections).flatMap({ Int($0) }) { clientConnectionsMax = count }
+    }
+}
+
+/// Why the node has ended a connection; a label of `strata_connections_dropped_total`.
+package enum ConnectionDrop: String, CaseIterable, Sendable {
+    /// There are too many connections, in all or from its address.
+    case limit
+    /// It was a stranger, and a newer connection needed its place; or it held most of a ``SharedBudget``.
+    case evicted
+    /// It was a stranger for too long.
+    case deadline
+    /// It spoke plain text where TLS is required.
+    case plaintext
+    /// Its TLS handshake failed.
+    case handshake
+    case slowReader = "slow_reader"
+}

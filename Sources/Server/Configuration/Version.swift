@@ -1,0 +1,11 @@
+// The version that `Server --version` and `/status` report.
+import BuildInfo
+
+package enum StrataVersion {
+    /// The version of the features and formats; raised with each release.
+    package static let number = "0.15.0"
+    /// The first twelve digits of the build's commit, with '+' if the build may have later changes; empty if unknown.
+    package static let commit = String(cString: strata_build_commit())
+    /// What `Server --version` prints.
+    package static let sentence = "strata \(number)" + (commit.isEmpty ? "" : " (commit \(commit))")
+}

@@ -1,0 +1,27 @@
+// Why a request was refused before it reached a service. A refused request has changed nothing. The sentence must never
+// tell a stranger whether a user, a topic or a key exists.
+
+/// A request that its caller may not make, or may not make now.
+package struct AccessRefusal: Error, Hashable, Sendable {
+    /// The raw values stand in the audit log and in metrics.
+    package enum Reason: String, CaseIterable, Sendable {
+        case unauthenticated, denied, limited, unavailable
+    }
+
+    package let reason: Reason
+    package let sentence: String
+
+    package init(_ reason: Reason, _ sentence: String) {
+        self.reason = reason
+        self.sentence = sentence
+    }
+
+    static let noCredentials = AccessRefusal(
+        .unauthenticated, "authentication is required; give a user and a password, a token, or a client certificate")
+    static let wrongCredentials = AccessRefusal(
+        .unauthenticated, "the credentials are wrong or no longer valid; check them, or ask an administrator")
+    static let tooManyAttempts = AccessRefusal(
+        .limited, "there are too many attempts to sign in; nothing was stored; try again in a few seconds")
+    package static let usersUnknown = AccessRefusal(
+        .unavailable, "this node can't check credentials yet; nothing was stored; try again, or ask another node")
+}

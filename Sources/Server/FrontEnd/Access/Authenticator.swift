@@ -1,0 +1,167 @@
+package import AccessControl
+import Base
+import Foundation
+// Turns the credentials of a request into a ``Caller``, in the same way for every front end. It fails closed: while the
+// node does not know the users, no credentials are right. An answer must never tell whether a user exists.
+package import ServerConfig
+import Telemetry
+
+/// The time as access control sees it; tests give their own.
+package struct AccessClock: Sendable {
+    /// Nanoseconds of the monotonic clock.
+    package var now: @Sendable () -> UInt64 = { MonotonicClock.now() }
+    /// Seconds since 1970, by which tokens expire.
+    package var seconds: @Sendable () -> UInt64 = { UInt64(clamping: time(nil)) }
+    package var sleep: @Sendable (Duration) async -> Void = { try? await Task.sleep(for: $0) }
+}
+
+/// Finds out who calls. A node has one, which its gRPC, HTTP and RESP listeners share.
+package final class Authenticator: Sendable {
+    /// Checks no credentials, limits no rates and keeps no audit log.
+    package static let off = Authenticator(AccessSettings())
+
+    package let settings: AccessSettings
+    /// False without authentication, rate limits and an audit log. Front ends then skip identifying callers.
+    package let isActive: Bool
+    package let connections: ConnectionGate
+    package let hasher: PasswordHasher
+    package let limits: RequestLimits
+    package let audit: AuditLog?
+    package let clock: AccessClock
+    /// The users as this node knows them now.
+    package let table: @Sendable () -> AccessTable?
+
+    private let isMember: @Sendable (String) -> Bool
+    private let passwords: PasswordChecks
+    private let refusals = Dictionary(uniqueKeysWithValues: AccessRefusal.Reason.allCases.map { ($0, Counter()) })
+
+    /// - Parameter isMember: whether the node of this name belongs to the cluster now.
+    package init(
+        _ settings: AccessSettings, connections: ConnectionGate = ConnectionGate(), audit: AuditLog? = nil,
+        hasher: PasswordHasher = PasswordHasher(), clock: AccessClock = AccessClock(),
+        table: @escaping @Sendable () -> AccessTable? = { nil },
+        isMember: @escaping @Sendable (String) -> Bool = { _ in false }
+    ) {
+        let limits = RequestLimits(settings, now: clock.now)
+        self.settings = settings
+        self.connections = connections
+        self.audit = audit
+        self.hasher = hasher
+        self.clock = clock
+        self.table = table
+        self.isMember = isMember
+        self.limits = limits
+        passwords = PasswordChecks(hasher: hasher, now: clock.now)
+        isActive = settings.mode != .off || limits.hasRates || audit != nil
+    }
+
+    package var mode: AuthMode { settings.mode }
+
+    /// The caller who has shown nothing: a stranger if authentication is required, and else unrestricted.
+    package func anonymous(from origin: RequestOrigin) -> Caller {
+        Caller(mode == .require ? .stranger : .anyone, origin, self)
+    }
+
+    /// Identifies a caller without credentials, by the connection's certificate if it has one.
+    package func authenticate(from origin: RequestOrigin) throws(AccessRefusal) -> Caller {
+        guard mode != .off else { return anonymous(from: origin) }
+        switch origin.certificate {
+        case nil:
+            guard mode == .optional else { throw refuse(.noCredentials, origin) }
+            return anonymous(from: origin)
+        case .node(let name)?:
+            guard origin.listener == .grpc, isMember(name) else {
+                throw refuse(.wrongCredentials, origin, user: "node:" + name)
+            }
+            origin.connection?.markAuthenticated()
+            return Caller(.node, origin, self)
+        case .user(let name)?:
+            guard let table = table() else { throw refuse(.usersUnknown, origin) }
+            guard let user = table.user(named: name) else { throw refuse(.wrongCredentials, origin, user: name) }
+            return try admit(user, by: .certificate, origin)
+        }
+    }
+
+    /// Identifies a caller. Credentials go before the connection's certificate. Wrong ones are answered late.
+    package func authenticate(_ credentials: Credentials?, from origin: RequestOrigin) async throws(AccessRefusal)
+        -> Caller
+    {
+        guard let credentials, mode != .off else { return try authenticate(from: origin) }
+        guard let table = table() else { throw refuse(.usersUnknown, origin) }
+        var refusal = AccessRefusal.wrongCredentials
+        var given: String?
+        // Only the name of a user who exists is recorded: any other may be a password in the wrong field.
+        var known: String?
+        switch credentials {
+        case .password(let name, let password):
+            let user = table.user(named: name)
+            let verdict = await passwords.check(password, of: name, stored: user?.password, from: origin.host)
+            if verdict == .right, let user, let hash = user.password {
+                return try admit(user, by: .password(hash), origin)
+            }
+            if verdict == .throttled { refusal = .tooManyAttempts }
+            (given, known) = (name, user?.name)
+        case .token(let text):
+            guard let token = AccessToken(parsing: text) else { break }
+            let found = table.token(id: token.id)
+            let isRight = Secret.areEqual(token.digest, found?.token.digest ?? hasher.decoy.digest)
+            if isRight, let found, !found.token.isExpired(atSeconds: clock.seconds()) {
+                return try admit(found.user, by: .token(found.token), origin)
+            }
+            known = found?.user.name
+        case .malformed: break
+        }
+        refusal = refuse(refusal, origin, user: known)
+        await clock.sleep(passwords.delay(for: given, from: origin.host))
+        throw refusal
+    }
+
+    /// The same with the outcome as a value.
+    package func attempt(_ credentials: Credentials?, from origin: RequestOrigin) async -> Result<Caller, AccessRefusal>
+    {
+        do {
+            return .success(try await authenticate(credentials, from: origin))
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    private func admit(_ user: User, by proof: Caller.Proof, _ origin: RequestOrigin) throws(AccessRefusal) -> Caller {
+        if let connection = origin.connection {
+            guard limits.admit(connection, of: user.name) else {
+                let sentence = "--limit-user-connections is reached; nothing was stored; close a connection first"
+                throw refuse(AccessRefusal(.limited, sentence), origin, user: user.name)
+            }
+            connection.markAuthenticated()
+        }
+        return Caller(.user(name: user.name, id: user.id, proof), origin, self)
+    }
+
+    /// Counts a refusal, writes it to the audit log, and returns it.
+    package func refuse(
+        _ refusal: AccessRefusal, _ origin: RequestOrigin, user: String? = nil, action: String = "authenticate",
+        resource: String = ""
+    ) -> AccessRefusal {
+        refusals[refusal.reason]?.increment()
+        if refusal.reason != .unavailable {
+            audit?.record(
+                refusal: AuditEvent(origin, user: user, action: action, resource: resource, refusal.reason.rawValue),
+                from: origin.host)
+        }
+        return refusal
+    }
+
+    /// The metrics of access control in the Prometheus text format.
+    package func exposition() -> String {
+        var text = PrometheusText()
+        text.family("strata_access_refused_total", .counter, "Requests refused for credentials, permissions or rates.")
+        for reason in AccessRefusal.Reason.allCases {
+            text.sample(
+                "strata_access_refused_total", [("reason", reason.rawValue)], Double(refusals[reason]?.value ?? 0))
+        }
+        text.family("strata_password_hashes_total", .counter, "Slow password hashes that this node has computed.")
+        text.sample("strata_password_hashes_total", [], Double(hasher.count))
+        audit?.write(to: &text)
+        return text.text
+    }
+}

@@ -1,0 +1,34 @@
+// Counts a front end's connections and their bytes, without changing the data. It sits next to the socket or to TLS,
+// where reads and writes are largest, so that counting needs the fewest additions.
+package import NIOCore
+import Telemetry
+
+package final class ConnectionMeter: ChannelDuplexHandler {
+    package typealias InboundIn = ByteBuffer
+    package typealias OutboundIn = IOData
+
+    private let metrics: ConnectionMetrics
+
+    private init(_ metrics: ConnectionMetrics) {
+        self.metrics = metrics
+    }
+
+    /// Adds a meter at the head of a connection's pipeline. Call it on the connection's event loop.
+    package static func install(on channel: any Channel, _ metrics: ConnectionMetrics) throws {
+        try channel.pipeline.syncOperations.addHandler(ConnectionMeter(metrics), position: .first)
+    }
+
+    package func handlerAdded(context: ChannelHandlerContext) { metrics.opened.increment() }
+
+    package func handlerRemoved(context: ChannelHandlerContext) { metrics.closed.increment() }
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        metrics.receivedBytes.increment(by: UInt64(unwrapInboundIn(data).readableBytes))
+        context.fireChannelRead(data)
+    }
+
+    package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        metrics.sentBytes.increment(by: UInt64(unwrapOutboundIn(data).readableBytes))
+        context.write(data, promise: promise)
+    }
+}

@@ -1,0 +1,96 @@
+// Counts connections against their limits, and chooses which stranger makes room: the oldest one of the address that
+// has most of them. A flood from one machine so displaces only itself. It must never choose a connection that is no
+// stranger. It touches no socket: the caller ends the connections that it returns.
+import ServerConfig
+
+/// The counts of a ``ConnectionGate``.
+struct ConnectionTable {
+    /// Strangers by address, oldest first.
+    private struct Strangers {
+        private(set) var byHost: [String: [AcceptedConnection]] = [:]
+        private(set) var count = 0
+
+        mutating func add(_ connection: AcceptedConnection) {
+            byHost[connection.host, default: []].append(connection)
+            count += 1
+        }
+
+        mutating func remove(_ connection: AcceptedConnection) {
+            guard let place = byHost[connection.host]?.firstIndex(where: { $0 === connection }) else { return }
+            byHost[connection.host]?.remove(at: place)
+            if byHost[connection.host]?.isEmpty == true { byHost[connection.host] = nil }
+            count -= 1
+        }
+
+        /// - Complexity: linear in the number of strangers, which is bounded.
+        func victim(where isEligible: (AcceptedConnection) -> Bool = { _ in true }) -> AcceptedConnection? {
+            var worst: (count: Int, connection: AcceptedConnection)?
+            for strangers in byHost.values {
+                guard let oldest = strangers.first(where: isEligible) else { continue }
+                if let worst, (strangers.count, worst.connection.id) < (worst.count, oldest.id) { continue }
+                worst = (strangers.count, oldest)
+            }
+            return worst?.connection
+        }
+    }
+
+    private let limits: ConnectionLimits
+    private var silent = Strangers()
+    private var speaking = Strangers()
+    private var admitted: Set<UInt64> = []
+    private var admittedByHost: [String: Int] = [:]
+    private var longHeads: Set<UInt64> = []
+
+    init(limits: ConnectionLimits) { self.limits = limits }
+
+    var strangerCount: Int { silent.count + speaking.count }
+
+    /// Adds a stranger, or notes that a silent one has spoken. Returns the one that has to go for it.
+    mutating func addStranger(_ connection: AcceptedConnection, hasSpoken: Bool) -> AcceptedConnection? {
+        var victim: AcceptedConnection?
+        if hasSpoken {
+            silent.remove(connection)
+            if speaking.count >= limits.speakingStrangersMax { victim = speaking.victim() }
+            speaking.add(connection)
+        } else {
+            if silent.count >= limits.silentStrangersMax { victim = silent.victim() }
+            silent.add(connection)
+        }
+        if let victim { remove(victim) }
+        return victim
+    }
+
+    /// Counts a client's connection, once. At a limit it gets the place of a stranger, if one holds a place.
+    mutating func admit(_ connection: AcceptedConnection) -> (isAdmitted: Bool, victim: AcceptedConnection?) {
+        if admitted.contains(connection.id) { return (true, nil) }
+        let host = connection.host
+        let isHostFull = limits.clientConnectionsMax > 0 && admittedByHost[host] ?? 0 >= limits.clientConnectionsMax
+        var victim: AcceptedConnection?
+        if isHostFull || limits.connectionsMax > 0 && admitted.count >= limits.connectionsMax {
+            victim = speaking.victim { admitted.contains($0.id) && (!isHostFull || $0.host == host) }
+            guard let victim else { return (false, nil) }
+            remove(victim)
+        }
+        admitted.insert(connection.id)
+        admittedByHost[host, default: 0] += 1
+        return (true, victim)
+    }
+
+    /// Whether a stranger may send a long HTTP head.
+    mutating func allowLongHead(_ connection: AcceptedConnection) -> Bool {
+        longHeads.count < ConnectionLimits.longHeadsMax && longHeads.insert(connection.id).inserted
+    }
+
+    /// Notes that a connection is no stranger any more.
+    mutating func trust(_ connection: AcceptedConnection) {
+        silent.remove(connection)
+        speaking.remove(connection)
+        longHeads.remove(connection.id)
+    }
+
+    mutating func remove(_ connection: AcceptedConnection) {
+        trust(connection)
+        guard admitted.remove(connection.id) != nil, let count = admittedByHost[connection.host] else { return }
+        admittedByHost[connection.host] = count > 1 ? count - 1 : nil
+    }
+}

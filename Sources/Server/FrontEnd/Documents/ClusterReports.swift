@@ -1,0 +1,26 @@
+// What the routes of `/cluster` need to know about the other members. The node's runtime provides it.
+package import Cluster
+package import Raft
+
+/// One member's version and lag.
+package struct MemberReport: Hashable, Sendable {
+    package var version: String
+    /// Committed entries that the member lacks, over all its groups.
+    package var entriesBehind: UInt64
+
+    package init(version: String, entriesBehind: UInt64) {
+        self.version = version
+        self.entriesBehind = entriesBehind
+    }
+}
+
+/// Knows which nodes have asked to be added.
+package protocol ClusterApplicants: Sendable {
+    var applicants: [Member] { get }
+}
+
+/// Queries the status of members.
+package protocol ClusterReports: Sendable {
+    /// Returns the reports of the members that answer.
+    func reports(from members: [Member]) async -> [NodeID: MemberReport]
+}

@@ -1,0 +1,188 @@
+import AccessControl
+import Foundation
+// Applies ``GRPCRules`` to each call: it identifies the caller, checks each message, counts the rates, and records
+// administrative calls. The services behind it never see an unchecked message, and no stranger's message is decoded for
+// them. `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
+package import FrontEndKit
+import GRPCCore
+import ServerConfig
+import StrataProtocol
+import SwiftProtobuf
+import Synchronization
+
+extension Caller {
+    /// The caller of the gRPC call that this task serves. Services filter their lists by it.
+    @TaskLocal static var ofCall = Caller.unchecked
+}
+
+/// Stands in front of every service but `Peer`.
+package struct AccessInterceptor: ServerInterceptor {
+    let authenticator: Authenticator
+    let rules: GRPCRules
+
+    package init(authenticator: Authenticator, rules: GRPCRules) {
+        self.authenticator = authenticator
+        self.rules = rules
+    }
+
+    /// For a server; empty when there is nothing to check.
+    var pipeline: [ConditionalInterceptor<any ServerInterceptor>] {
+        guard authenticator.isActive else { return [] }
+        return [.apply(self, to: .allExcluding(services: [Strata_V1_Peer.descriptor], methods: []))]
+    }
+
+    func intercept<Input: Sendable, Output: Sendable>(
+        request: StreamingServerRequest<Input>, context: ServerContext,
+        next: @Sendable (StreamingServerRequest<Input>, ServerContext) async throws -> StreamingServerResponse<Output>
+    ) async throws -> StreamingServerResponse<Output> {
+        let field = request.metadata[stringValues: "authorization"].first { _ in true }
+        let caller = try await authenticator.authenticate(
+            field.map { Credentials(authorization: $0) },
+            from: origin(context))
+        let method = context.descriptor
+        guard let rule = rules[method] else {
+            throw caller.refuse(GRPCRule.missing, "call", method.fullyQualifiedMethod)
+        }
+        if rule.shape == .upload {
+            var checked = request
+            checked.messages = RPCAsyncSequence(
+                wrapping: request.messages.map { (message: Input) throws -> Input in
+                    try rule.check(message, caller)
+                    return message
+                })
+            return Self.answer(try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }, caller)
+            { $0 }
+        }
+        let single = try await ServerRequest(stream: request)
+        let message = single.message
+        try rule.check(message, caller)
+        try caller.admit(
+            bytes: caller.countedBytes(of: message), isUrgent: method.service == Strata_V1_Admin.descriptor)
+        let response: StreamingServerResponse<Output>
+        do {
+            response = try await Caller.$ofCall.withValue(caller) {
+                try await next(StreamingServerRequest(single: single), context)
+            }
+        } catch {
+            Self.record(rule, message, caller, AuditEvent.Outcome(error))
+            throw error
+        }
+        if rule.shape == .download {
+            Self.record(rule, message, caller, .ok)
+            return Self.answer(response, caller) { writer in
+                RPCWriter(
+                    wrapping: WatchedWriter(writer: writer) { answers in
+                        try await caller.pace(answers, until: context.cancellation)
+                        try rule.check(message, caller)
+                    })
+            }
+        }
+        guard rule.auditAction != nil || authenticator.limits.countsBytes else { return response }
+        return try await Self.settle(response, rule, message, caller)
+    }
+
+    /// A client that hangs up at once still has an address, for the rates and for the audit log.
+    private func origin(_ context: ServerContext) -> RequestOrigin {
+        if let connection = authenticator.connections.connection(of: context) {
+            return RequestOrigin(connection, on: .grpc)
+        }
+        // gRPC names the kind of address first: ipv4:10.0.0.7:51334.
+        let address = String(context.remotePeer.drop { $0 != ":" }.dropFirst())
+        return RequestOrigin(
+            listener: .grpc, host: AcceptedConnection.host(of: (try? ListenAddress(parsing: address))?.host ?? ""),
+            address: address)
+    }
+
+    /// A streaming method runs while its answers are written, after the interceptor has returned.
+    private static func answer<Output>(
+        _ response: StreamingServerResponse<Output>, _ caller: Caller,
+        through wrap: @escaping @Sendable (RPCWriter<Output>) -> RPCWriter<Output>
+    ) -> StreamingServerResponse<Output> {
+        guard case .success(let contents) = response.accepted else { return response }
+        return StreamingServerResponse(metadata: contents.metadata) { writer in
+            try await Caller.$ofCall.withValue(caller) { try await contents.producer(wrap(writer)) }
+        }
+    }
+
+    /// Records and counts the one answer of a call before it is sent: a client that hangs up must not escape the log.
+    private static func settle<Output>(
+        _ response: StreamingServerResponse<Output>, _ rule: GRPCRule, _ message: any Sendable, _ caller: Caller
+    ) async throws -> StreamingServerResponse<Output> {
+        if case .failure(let error) = response.accepted { record(rule, message, caller, AuditEvent.Outcome(error)) }
+        let contents = try response.accepted.get()
+        let held = HeldAnswers<Output>()
+        let trailers = try await contents.producer(RPCWriter(wrapping: held))
+        let answers = held.answers
+        for answer in answers {
+            let outcome = (answer as? any AnswerWithError)?.outcome ?? .ok
+            record(rule, message, caller, outcome == .ok ? .ok : outcome == .failed ? .unknown : .failed)
+            caller.count(bytes: caller.countedBytes(of: answer))
+        }
+        return StreamingServerResponse(metadata: contents.metadata) { writer in
+            try await writer.write(contentsOf: answers)
+            return trailers
+        }
+    }
+
+    /// The request is the event's detail. No administrative request holds a secret.
+    private static func record(
+        _ rule: GRPCRule, _ message: any Sendable, _ caller: Caller, _ outcome: AuditEvent.Outcome
+    ) {
+        guard let action = rule.auditAction, caller.authenticator.audit != nil else { return }
+        let detail = try? (message as? any SwiftProtobuf.Message)?.jsonString()
+        caller.record(action, rule.subject(message).auditName, outcome, detail: detail ?? "")
+    }
+}
+
+extension Caller {
+    /// How long a stream sleeps before it asks again whether the rates have room.
+    private static let pacingPause = Duration.milliseconds(20)
+
+    /// The size of a message if bytes are limited, and else 0. Bulk data is not encoded for it.
+    fileprivate func countedBytes(of message: some Sendable) -> Int {
+        guard authenticator.limits.countsBytes else { return 0 }
+        if let batches = message as? Strata_V1_RecordBatches { return batches.recordBatches.count }
+        if let chunk = message as? Strata_V1_GroupPiece { return chunk.data.count }
+        let bytes: [UInt8]? = try? (message as? any SwiftProtobuf.Message)?.serializedBytes()
+        return bytes?.count ?? 0
+    }
+
+    /// Holds a stream's answers back until the rates of bytes have room, and ends the stream if that takes too long.
+    fileprivate func pace(_ answers: [some Sendable], until end: ServerContext.RPCCancellationHandle) async throws {
+        guard authenticator.limits.countsBytes else { return }
+        let bytes = answers.reduce(0) { $0 + countedBytes(of: $1) }
+        let clock = authenticator.clock
+        let deadline = clock.now() + RateTable.debtNanosecondsMax
+        while let refusal = authenticator.limits.admit(requests: 0, bytes: bytes, host: origin.host, user: user) {
+            guard clock.now() < deadline, !end.isCancelled, !Task.isCancelled else { throw refusal }
+            await clock.sleep(Self.pacingPause)
+        }
+    }
+}
+
+/// Asks before each write.
+private struct WatchedWriter<Element: Sendable>: RPCWriterProtocol {
+    let writer: RPCWriter<Element>
+    let admit: @Sendable ([Element]) async throws -> Void
+
+    func write(_ element: Element) async throws { try await write(contentsOf: [element]) }
+
+    func write(contentsOf elements: some Sequence<Element>) async throws {
+        let elements = Array(elements)
+        try await admit(elements)
+        try await writer.write(contentsOf: elements)
+    }
+}
+
+/// Keeps what a unary method answers.
+private final class HeldAnswers<Element: Sendable>: RPCWriterProtocol {
+    private let held = Mutex<[Element]>([])
+
+    var answers: [Element] { held.withLock { $0 } }
+
+    func write(_ element: Element) { held.withLock { $0.append(element) } }
+
+    func write(contentsOf elements: some Sequence<Element>) {
+        for element in elements { write(element) }
+    }
+}

@@ -1,0 +1,47 @@
+// Knows the open connections of each member, so that those of a removed member can be closed.
+import Cluster
+import NIOCore
+package import Raft
+import Synchronization
+
+/// The open connections from and to members. Each one leaves the table when it ends.
+package final class OpenPeerConnections: Sendable {
+    /// Looks in a row that must find a removed member unneeded. An honest one has ended by itself until then.
+    static let farewellLooks = 3
+
+    private struct Entry {
+        var peer: NodeID
+        var close: @Sendable () -> Void
+        var looks = 0
+    }
+
+    private let entries = Mutex<[UInt64: Entry]>([:])
+    private let lastNumber = Atomic<UInt64>(0)
+
+    package var peers: Set<NodeID> { entries.withLock { Set($0.values.map(\.peer)) } }
+
+    /// - Returns: the number for ``forget(_:)``.
+    package func add(_ peer: NodeID, close: @escaping @Sendable () -> Void) -> UInt64 {
+        let number = lastNumber.wrappingAdd(1, ordering: .relaxed).newValue
+        entries.withLock { $0[number] = Entry(peer: peer, close: close) }
+        return number
+    }
+
+    func forget(_ number: UInt64) { entries.withLock { $0[number] = nil } }
+
+    /// Counts one look, and closes the connections whose time is over.
+    /// - Returns: the peers that have lost connections.
+    package func look(unneeded: Set<NodeID>) -> Set<NodeID> {
+        let due = entries.withLock { entries -> [Entry] in
+            var due: [Entry] = []
+            for (number, var entry) in entries {
+                entry.looks = unneeded.contains(entry.peer) ? entry.looks + 1 : 0
+                entries[number] = entry.looks < Self.farewellLooks ? entry : nil
+                if entry.looks >= Self.farewellLooks { due.append(entry) }
+            }
+            return due
+        }
+        for entry in due { entry.close() }
+        return Set(due.map(\.peer))
+    }
+}

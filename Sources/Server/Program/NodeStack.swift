@@ -1,0 +1,132 @@
+import Cluster
+import FileIO
+import FrontEndKit
+import GRPCFrontEnd
+import HTTPFrontEnd
+import Logging
+import NIOPosix
+import PeerNetworking
+import RESPFrontEnd
+import ServerConfig
+import ServerRuntime
+import ServiceLifecycle
+// Assembles the services of one node in start order. Later services may use earlier ones. They stop in reverse:
+// leadership is handed over first, then the listeners close, then the node stops.
+import WebConsole
+
+struct NodeStack {
+    let services: [any Service]
+
+    init(
+        configuration: ServerConfiguration, folder: DataFolder, starts: StartRecord, member: Member,
+        fileSystem: any FileSystem, certificates: NodeCertificates? = nil, tracer: TraceFile? = nil, logger: Logger
+    ) async throws {
+        let runtimeOptions = configuration.runtimeOptions
+        let connections = ConnectionGate(
+            certificates: certificates, isSecured: configuration.isSecured, limits: configuration.connectionLimits)
+        let metrics = NodeMetrics(
+            runtimeOptions: runtimeOptions, connections: connections, exposure: configuration.exposure, tracer: tracer,
+            logger: logger)
+        let directory = PeerDirectory(
+            member: member, expected: configuration.peers.count + 1, isJoining: configuration.isJoining,
+            timing: configuration.timing, featureLevel: configuration.featureLevel, run: starts.run,
+            knownRuns: starts.peers, formed: folder.identity.cluster, certificates: certificates)
+        let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem)
+        let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
+        let authenticator = try Authenticator.ofNode(
+            configuration, gate: gate, connections: connections, logger: logger)
+        let fatal = FatalSignal(logger: logger)
+        let group = MultiThreadedEventLoopGroup.singleton
+        // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
+        var listeners: [any Service] = []
+        if runtimeOptions.transport == .tcp,
+            !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1
+        {
+            let listener = try await TCPPeerListener(
+                host: configuration.address.host, port: configuration.peerPort, directory: directory,
+                inbox: runtime.inbox, connections: connections, group: group, logger: logger)
+            directory.tcpAddress =
+                configuration.advertised.addresses[.peers]
+                ?? ListenAddress(host: "", port: listener.port)
+            listeners.append(listener)
+        }
+        let transport = PeerNetwork(
+            kind: runtimeOptions.transport, directory: directory, inbox: runtime.inbox, group: group, logger: logger
+        ) { reason in
+            fatal.fail(.refused(reason))
+        }
+        var services: [any Service] = [
+            NodeService(
+                configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
+                transport: transport, gate: gate, fileSystem: fileSystem, runtimeOptions: runtimeOptions, fatal: fatal,
+                logger: logger),
+            try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, authenticator, logger),
+        ]
+        if let audit = authenticator.audit { services.insert(audit, at: 0) }
+        services += listeners
+        services += Self.http(configuration, gate, runtime.inbox, metrics, authenticator, logger)
+        if let resp = configuration.resp {
+            services.append(
+                RESPListener(
+                    address: resp, store: gate, status: gate, group: group, requests: metrics.requests,
+                    diagnostics: runtime.inbox.diagnostics, connections: connections,
+                    authenticator: authenticator, logger: logger))
+        }
+        if let certificates { services.append(CertificateReload(certificates: certificates, logger: logger)) }
+        if certificates != nil { services.append(RemovedPeers(gate: gate, logger: logger)) }
+        services.append(RefusalReport(requests: metrics.requests, logger: logger))
+        services.append(HandoverService(gate: gate, runtime: runtime, logger: logger))
+        self.services = services
+    }
+
+    /// The HTTP listener and the services behind its routes; nothing if the node has no such listener.
+    private static func http(
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ inbox: HostInbox, _ metrics: NodeMetrics,
+        _ authenticator: Authenticator, _ logger: Logger
+    ) -> [any Service] {
+        guard let address = configuration.http else { return [] }
+        let console = Console(configuration, gate: gate, requests: metrics.requests)
+        let token =
+            authenticator.mode == .off
+            ? nil : BootstrapToken(data: configuration.data, authenticator: authenticator, logger: logger)
+        let users = UserRoutes(service: gate, authenticator: authenticator, bootstrapToken: token)
+        let server = HTTPServer(
+            address: address, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
+            group: MultiThreadedEventLoopGroup.singleton, diagnostics: inbox.diagnostics, logger: logger,
+            authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
+            addresses: configuration.toldAddresses, connections: authenticator.connections,
+            exposure: configuration.exposure,
+            metrics: {
+                metrics.exposition(gate: gate, host: inbox.counters, diagnostics: inbox.diagnostics)
+                    + authenticator.exposition()
+            },
+            onListening: { logger.info("HTTP is listening", metadata: ["port": "\($0)"]) })
+        var services: [any Service] = [server, console]
+        if let token { services.append(token) }
+        return services
+    }
+
+    /// The listener of clients' and peers' calls.
+    private static func grpc(
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ directory: PeerDirectory, _ inbox: HostInbox,
+        _ requests: RequestMetrics, _ authenticator: Authenticator, _ logger: Logger
+    ) throws -> GRPCListener {
+        let connections = authenticator.connections
+        let rules = GRPCRules { gate.topicName($0) }
+        let operations = GRPCOperations(requests)
+        let descriptors = try DescriptorIndex()
+        return GRPCListener(
+            address: configuration.address,
+            services: [
+                PeerService(directory: directory, inbox: inbox, connections: connections, logger: logger),
+                BrokerGRPCService(broker: gate, operations: operations),
+                AdminGRPCService(topics: gate, node: { gate.details(of: configuration) }),
+                GroupsGRPCService(groups: gate, operations: operations),
+                KeyValueGRPCService(keyValue: gate), BackupGRPCService(backups: gate),
+                HealthGRPCService(node: gate, services: descriptors.services),
+                ReflectionGRPCService(files: descriptors),
+            ],
+            operations: operations, connections: requests.grpc, gate: connections, diagnostics: inbox.diagnostics,
+            logger: logger, access: AccessInterceptor(authenticator: authenticator, rules: rules))
+    }
+}

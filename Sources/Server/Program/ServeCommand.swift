@@ -1,0 +1,120 @@
+import ArgumentParser
+import Cluster
+import Configuration
+import FaultyIO
+import Foundation
+import FrontEndKit
+import IOBackend
+import Logging
+import ServerConfig
+// `Server` without a subcommand: reads the settings, opens the data folder, and runs a node with its listeners until
+// SIGTERM or SIGINT. Settings, listen addresses and certificates are checked before the data folder is created.
+import ServerRuntime
+import ServiceLifecycle
+import StrataNode
+import UnixSignals
+
+struct ServeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "serve", abstract: "Runs a node (the default).", shouldDisplay: false)
+
+    /// The time limit of a graceful shutdown. Services still running are then cancelled.
+    static let shutdownMax = Duration.seconds(5)
+
+    @OptionGroup(title: "Options of a node") var node: NodeOptions
+
+    func run() async throws {
+        let sources = try node.sources()
+        let settings = try sources.effective()
+        var configuration = try settings.configuration()
+        let (level, format) = (LogLevelControl(configuration.logLevel), configuration.logFormat)
+        LoggingSystem.bootstrap { NodeLogHandler(label: $0, format: format, control: level) }
+        try configuration.checkListeners()
+        try configuration.checkExposure()
+        let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
+        if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
+        let descriptors = DescriptorLimit.raise()
+        let backend = IOBackend(configuration.runtimeOptions.io)
+        let seed = UInt64.random(in: 0...UInt64.max)
+        var fileSystem = backend.fileSystem
+        for fault in configuration.faults {
+            fileSystem = fault.wrap(fileSystem, folder: configuration.data, seed: seed)
+        }
+        configuration.runtimeOptions.io = backend.kind
+        if !configuration.faults.isEmpty {
+            configuration.runtimeOptions.fault = configuration.faults.map { "\($0)" }.joined(separator: ",")
+        }
+        let ballast = DiskBallast(folder: configuration.data, fileSystem: fileSystem)
+        let released = ballast.release()
+        // Without --id the certificate names the node: a name that is made up could never match it.
+        let name = configuration.id ?? certificates?.current.node
+        let folder = try DataFolder(path: configuration.data, name: name, fileSystem: fileSystem)
+        if released == 0 { ballast.reserve() }
+        let isMember = !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1
+        let found = try configuration.settleAddresses(isMember: isMember)
+        let told = configuration.advertised.address(of: .grpc, bound: configuration.address)
+        let starts = try StartRecord(folder: folder.path, fileSystem: fileSystem)
+        let member = folder.member(address: told.description, isJoining: configuration.isJoining)
+        var logger = Logger(label: "strata")
+        logger[metadataKey: "node"] = "\(member.name)"
+        configuration.partitionsMax = GroupBudget.partitions(within: descriptors.now)
+        configuration.connectionLimits = configuration.connectionLimits.within(descriptors: descriptors.now)
+        let tracer = try configuration.traceFile.map {
+            try TraceFile(path: $0, node: member.name, sampling: configuration.traceSampling)
+        }
+        defer { tracer?.close() }
+        let stack = try await NodeStack(
+            configuration: configuration, folder: folder, starts: starts, member: member, fileSystem: fileSystem,
+            certificates: certificates, tracer: tracer, logger: logger)
+        if configuration.exposure.isInsecureListen {
+            logger.warning("--insecure-listen: anybody who reaches this node's ports can read and change everything")
+        }
+        if let found {
+            logger.notice(
+                "listens on every address of the machine and tells peers and clients this one; see --advertise",
+                metadata: ["address": "\(found)"])
+        }
+        for fault in configuration.faults {
+            logger.warning("the disk is made to fail, as asked", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
+        }
+        descriptors.log(to: logger)
+        logger.info("starting", metadata: ["data": "\(configuration.data)", "io": "\(backend.reason)"])
+        if released > 0 {
+            logger.error(
+                "the disk is full; the node starts with the room that it had set aside, and serves reads",
+                metadata: ["released": "\(released)"])
+        }
+        let reload = ReloadService(
+            sources: sources, started: settings, node: configuration, level: level, logger: logger)
+        try await Self.run([reload] + stack.services, logger: logger)
+        logger.info("stopped")
+    }
+
+    /// Runs services until one of them ends or the process is told to stop.
+    private static func run(_ services: [any Service], logger: Logger) async throws {
+        var group = ServiceGroupConfiguration(
+            services: services.map { service in
+                // Shut down gracefully after a failure too: a listener cancelled in mid-call would lose answers.
+                .init(service: NamedService(service: service), failureTerminationBehavior: .gracefullyShutdownGroup)
+            }, gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
+        group.maximumGracefulShutdownDuration = shutdownMax
+        do {
+            try await ServiceGroup(configuration: group).run()
+        } catch let error as ServerError {
+            throw error
+        } catch let error as CommandError {
+            throw error
+        } catch {
+            throw ServerError.configuration("the node stopped: \(error)")
+        }
+    }
+}
+
+/// Describes a service by its type in the group's log. Its default description has thousands of characters.
+private struct NamedService: Service, CustomStringConvertible {
+    let service: any Service
+
+    var description: String { "\(type(of: service))" }
+
+    func run() async throws { try await service.run() }
+}

@@ -1,0 +1,64 @@
+import ArgumentParser
+import CommandOptions
+import Foundation
+// The command `Server`: runs a node when no subcommand is named, and is the broker's command line otherwise.
+// Failures go to standard error. The exit status is 64 for usage errors, 3 for a torn log, and otherwise 1.
+import ServerCommands
+import ServerConfig
+
+package struct ServerCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "Server",
+        abstract: "A replicated log broker and key-value store.",
+        discussion: "Without a subcommand it runs a node. Every long option is accepted with one dash too.",
+        version: StrataVersion.sentence,
+        subcommands: [
+            ServeCommand.self, ProduceCommand.self, ConsumeCommand.self, TopicsCommand.self, GroupsCommand.self,
+            ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self,
+            RecoverCommand.self, DoctorCommand.self, UsersCommand.self,
+        ],
+        defaultSubcommand: ServeCommand.self)
+
+    package static func main() async {
+        StandardStreams.prepare()
+        do {
+            try await run(CommandLine.arguments.dropFirst())
+            try StandardOutput.check()
+        } catch let error as CommandError {
+            StandardError.write("Server: \(error.description)\n")
+            Foundation.exit(error.kind.exitStatus)
+        } catch let error as ServerError {
+            StandardError.write("Server: \(error.description)\n")
+            Foundation.exit(1)
+        } catch {
+            exit(withError: error)
+        }
+    }
+
+    private static func run(_ typed: ArraySlice<String>) async throws {
+        let arguments = SingleDash.normalise(Array(typed), for: Self.self)
+        if ["--help", "-h", "help"].contains(where: { [$0] == arguments }) {
+            StandardOutput.write(help)
+            return
+        }
+        do {
+            var command = try parseAsRoot(arguments)
+            if var asynchronous = command as? any AsyncParsableCommand {
+                try await asynchronous.run()
+            } else {
+                try command.run()
+            }
+        } catch let error where exitCode(for: error) == .success {
+            // ArgumentParser throws the help and the version as errors.
+            StandardOutput.write(fullMessage(for: error))
+        }
+    }
+
+    /// Lists the subcommands and also a node's options, because `Server` without a subcommand runs a node.
+    static var help: String {
+        let options = helpMessage(for: ServeCommand.self).split(separator: "\n\n").dropFirst(2)
+        return ([helpMessage()] + options.map(String.init)).joined(separator: "\n\n")
+    }
+
+    package init() {}
+}

@@ -1,0 +1,30 @@
+import Cluster
+package import FrontEndKit
+package import Logging
+// Makes a node's authenticator from its configuration. A node that was told to keep an audit log must never start with
+// a path that it can't write, unless the reason is a full disk.
+import PeerNetworking
+package import ServerConfig
+
+extension Authenticator {
+    /// The authenticator over a node's users and members. The node must run its ``audit`` as a service.
+    package static func ofNode(
+        _ configuration: ServerConfiguration, gate: ServiceGate, connections: ConnectionGate, logger: Logger
+    ) throws -> Authenticator {
+        var settings = configuration.access
+        // A node beyond loopback is reached by names that it can't know.
+        if !configuration.isSecured, !configuration.allowsInsecureListen, let http = configuration.http {
+            let told = configuration.advertised.address(of: .http, bound: http)
+            settings.hostNames = [http.host.lowercased(), told.host.lowercased()]
+        }
+        if settings.mode == .optional {
+            logger.warning("a caller without credentials may do everything; go on to --auth-mode require")
+        }
+        let audit = try settings.auditFile.map { try AuditLog(path: $0, logger: logger) }
+        connections.reportRefusals(to: audit)
+        return Authenticator(
+            settings, connections: connections, audit: audit,
+            table: { gate.accessTable() },
+            isMember: { gate.directory.cluster?.membership.member(named: $0) != nil })
+    }
+}
