@@ -14,6 +14,8 @@ package final class TestNode {
     package var environment: [String: String] = [:]
     /// A prefix for the command line, such as `prlimit` with its options.
     package var entry: [String] = []
+    /// The Server that the next start runs.
+    package var executable = Program.server
     package private(set) var program: Program?
     private var starts = 0
 
@@ -36,7 +38,7 @@ package final class TestNode {
 
     package func start() throws {
         starts += 1
-        let line = entry + [Program.server] + arguments
+        let line = entry + [executable] + arguments
         program = try Program(
             line[0], Array(line.dropFirst()), folder: folder, name: "\(name)-\(starts)", environment: environment)
     }
