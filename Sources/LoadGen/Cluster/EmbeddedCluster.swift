@@ -31,18 +31,18 @@ package struct EmbeddedNode: Sendable {
 /// Nodes under LoadGen's control. Used by the main thread only.
 package final class EmbeddedCluster {
     package struct Options {
-        package var nodes = 3
+        package var nodes: Int
         /// Absolute; holds the nodes' folders and logs.
         package var folder: String
-        package var keepData = false
+        package var keepData: Bool
         package var seed: UInt64
         /// Further arguments for each server.
-        package var serverArguments: [String] = []
+        package var serverArguments: [String]
         /// The network between the nodes.
-        package var network = NetworkKind.loopback
+        package var network: NetworkKind
         /// Whether the nodes' wall clocks can be set; needs a C compiler.
-        package var hasFalseClocks = false
-        package var security = SecurityLevel.off
+        package var hasFalseClocks: Bool
+        package var security: SecurityLevel
 
         package init(
             nodes: Int = 3, folder: String, keepData: Bool = false, seed: UInt64, serverArguments: [String] = [],

@@ -10,8 +10,8 @@ import Synchronization
 package struct RecordPlan: Sendable {
     package var endpoints: [String]
     var topic: String
-    package var partitions: UInt32 = 6
-    package var recordBytes = 100
+    package var partitions: UInt32
+    package var recordBytes: Int
     /// Senders, each with one record under way.
     var inFlight: Int
     package var warmupSeconds: Double

@@ -5,8 +5,8 @@ import Raft
 
 /// The heartbeat interval and the election time-out.
 package struct PeerTiming: Hashable, Sendable {
-    package var heartbeatMilliseconds = 50
-    package var electionMilliseconds = 150
+    package var heartbeatMilliseconds: Int
+    package var electionMilliseconds: Int
 
     package init(heartbeatMilliseconds: Int = 50, electionMilliseconds: Int = 150) {
         self.heartbeatMilliseconds = heartbeatMilliseconds

@@ -16,10 +16,10 @@ package struct GRPCListener: Service {
     package let services: [any RegistrableRPCService]
     let operations: GRPCOperations
     package let connections: ConnectionMetrics
-    var gate = ConnectionGate()
+    var gate: ConnectionGate
     package let diagnostics: Diagnostics
     let logger: Logger
-    package var access = AccessInterceptor(authenticator: .off, rules: GRPCRules())
+    package var access: AccessInterceptor
 
     package init(
         address: ListenAddress, services: [any RegistrableRPCService], operations: GRPCOperations,

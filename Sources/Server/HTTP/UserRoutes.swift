@@ -32,7 +32,7 @@ package struct UserRoutes: Sendable {
     let authenticator: Authenticator
     /// Nil if authentication is off.
     let bootstrapToken: BootstrapToken?
-    var pending = PendingRequests.shared
+    var pending: PendingRequests
 
     package init(
         service: any AccessService, authenticator: Authenticator, bootstrapToken: BootstrapToken?,

@@ -14,8 +14,8 @@ package struct RESPListener: Service {
     let group: any EventLoopGroup
     package let requests: RequestMetrics
     package let diagnostics: Diagnostics
-    package var connections = ConnectionGate()
-    var authenticator = Authenticator.off
+    package var connections: ConnectionGate
+    var authenticator: Authenticator
     let logger: Logger
 
     package init(

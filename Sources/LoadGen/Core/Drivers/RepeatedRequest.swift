@@ -5,7 +5,7 @@ import LabKit
 /// What a client sends; it never changes during a load.
 package struct PeerRequest: Sendable {
     /// Before the first request on a connection, as NATS wants it.
-    var greeting: [UInt8] = []
+    var greeting: [UInt8]
     package var bytes: [UInt8]
 
     package init(greeting: [UInt8] = [], bytes: [UInt8]) {

@@ -52,9 +52,9 @@ package struct ClosedLoopPlan: Sendable {
     package var warmupSeconds: Double
     package var windowSeconds: Double
     /// An operation is given up after this long. Its outcome is unknown if a request is still unanswered.
-    package var giveUpSeconds = 10.0
+    package var giveUpSeconds: Double
     /// Whether an interruption (Ctrl-C) ends the loop.
-    package var endsWhenInterrupted = true
+    package var endsWhenInterrupted: Bool
     /// Nil when each client goes on as soon as it has its answer.
     package var pace: Pace?
 

@@ -9,12 +9,12 @@ import Synchronization
 package struct OpenLoopPlan: Sendable {
     package var endpoints: [SocketAddress]
     /// Each connection carries one operation at a time.
-    package var connectionsPerEndpoint = OpenLoopPlan.connectionsPerEndpointDefault
+    package var connectionsPerEndpoint: Int
     package var writesPerSecond: Double
-    package var arrivals = Arrivals.uniform
-    package var giveUpSeconds = 10.0
+    package var arrivals: Arrivals
+    package var giveUpSeconds: Double
     /// A connection that does not answer for this long is closed and the write tried elsewhere.
-    package var attemptSeconds = 2.0
+    package var attemptSeconds: Double
     /// Keys that may be used, one for each write.
     package var keys: Range<UInt32>
 

@@ -18,19 +18,19 @@ package struct RatePlan: Hashable, Sendable {
     /// The objective that a sustained rate must meet.
     var objective: Objective
     /// Objectives for the result. Missing one gives exit status 99.
-    var thresholds: [Objective] = []
+    var thresholds: [Objective]
     /// The rates of a sweep, per second; empty to choose them automatically.
-    package var rates: [Double] = []
+    package var rates: [Double]
     /// Whether the highest sustained rate is looked for, and not the whole curve.
     var isSearch: Bool
     /// The first rate to try, per second.
     var firstRate: Double
     /// For produce and deliver.
-    var recordsPerBatch = 100
+    var recordsPerBatch: Int
     /// For deliver: readers of each partition that must receive a batch, at most 64.
-    var readers = 1
-    package var warmupSeconds = 0.5
-    var windowSeconds = 2.0
+    var readers: Int
+    package var warmupSeconds: Double
+    var windowSeconds: Double
 
     package init(
         workload: RateWorkload, objective: Objective, thresholds: [Objective] = [], rates: [Double] = [],

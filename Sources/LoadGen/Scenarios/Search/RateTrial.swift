@@ -15,7 +15,7 @@ package struct RateTrial: Sendable {
     /// How late the generator itself began.
     package var lateness: LatencyHistogram
     /// Records of an operation.
-    var weight = 1
+    var weight: Int
 
     package init(
         offeredPerSecond: Double, window: Range<UInt64>, done: [Acknowledgement], failed: [Acknowledgement],

@@ -14,8 +14,8 @@ package enum AuthMode: String, CaseIterable, Sendable {
 package struct AccessSettings: Sendable {
     /// What one node, client or user may use in a second; 0 for no limit.
     package struct Rate: Hashable, Sendable {
-        package var requests: UInt64 = 0
-        package var bytes: UInt64 = 0
+        package var requests: UInt64
+        package var bytes: UInt64
 
         package init(requests: UInt64 = 0, bytes: UInt64 = 0) {
             self.requests = requests
@@ -23,16 +23,16 @@ package struct AccessSettings: Sendable {
         }
     }
 
-    package var mode = AuthMode.off
+    package var mode: AuthMode
     /// Holds the one-time token for the first administrator; nil if the node makes one.
     package var bootstrapFile: String?
     /// Nil: no audit log.
     package var auditFile: String?
-    package var nodeRate = Rate()
-    package var clientRate = Rate()
-    package var userRate = Rate()
+    package var nodeRate: Rate
+    package var clientRate: Rate
+    package var userRate: Rate
     /// 0: no limit.
-    package var userConnectionsMax = 0
+    package var userConnectionsMax: Int
     /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. No flag sets them. The
     /// node derives them from its HTTP addresses when it is neither secured nor started with --insecure-listen.
     package var hostNames: Set<String>?

@@ -24,14 +24,22 @@ package struct ConnectionLimits: Hashable, Sendable {
     package static let requestTimeMax = TimeAmount.seconds(120)
 
     /// Connections of clients; 0: no limit.
-    package var connectionsMax = 30_000
+    package var connectionsMax: Int
     /// The same from one IP address.
-    package var clientConnectionsMax = 0
+    package var clientConnectionsMax: Int
     /// Strangers that have sent nothing, and so have no TLS state.
-    package var silentStrangersMax = 2048
-    package var speakingStrangersMax = 1024
+    package var silentStrangersMax: Int
+    package var speakingStrangersMax: Int
 
-    package init() {}
+    package init(
+        connectionsMax: Int = 30_000, clientConnectionsMax: Int = 0, silentStrangersMax: Int = 2048,
+        speakingStrangersMax: Int = 1024
+    ) {
+        self.connectionsMax = connectionsMax
+        self.clientConnectionsMax = clientConnectionsMax
+        self.silentStrangersMax = silentStrangersMax
+        self.speakingStrangersMax = speakingStrangersMax
+    }
 
     /// These limits, with a quarter of the process's descriptors at most for strangers.
     package func within(descriptors: UInt64) -> ConnectionLimits {

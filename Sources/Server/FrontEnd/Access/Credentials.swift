@@ -6,9 +6,9 @@ package import ServerConfig
 package struct RequestOrigin: Sendable {
     package var listener: Advertised.Listener
     /// The client's IP address; for IPv6 its /64 network.
-    package var host = ""
+    package var host: String
     /// The full IP address with the port.
-    package var address = ""
+    package var address: String
     package var certificate: CertificateIdentity?
     /// Nil if the connection had closed before the request was seen. A later close does not clear it.
     package var connection: AcceptedConnection?
