@@ -392,7 +392,9 @@ let package = Package(
                 "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
                 "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", arguments,
             ] + grpc),
-        tests("ClusterProcessTests", ["Base", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
+        tests(
+            "ClusterProcessTests",
+            ["Base", "Server", "LoadGen", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
     ]
 )
 
@@ -413,20 +415,20 @@ if Context.environment["STRATA_DOCS"] != nil {
     package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.5.0"))
 }
 
-// The parsers' fuzzer looks inside modules, which only a debug build allows. So it is there only with STRATA_FUZZ=1.
-if Context.environment["STRATA_FUZZ"] != nil {
+// The parsers' fuzzer looks inside modules, which only a debug build allows. So it is there only with FUZZER=1.
+if Context.environment["FUZZER"] != nil {
     package.targets.append(
         .executableTarget(
             name: "ParserFuzz",
             dependencies: [
-                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "FileIO", "FrontEndKit", "HTTPFrontEnd",
-                "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
-                "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol", "TestSupport", embeddedNIO,
-                logging,
+                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "FileIO", "FrontEndKit", "GRPCFrontEnd",
+                "HTTPFrontEnd", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft", "Records",
+                "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol", "TestSupport",
+                embeddedNIO, logging,
             ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
 }
 
-// SwiftPM links all tests into one program. TEST_TARGETS, a list with commas, leaves out the others.
-if let chosen = Context.environment["TEST_TARGETS"]?.split(separator: ",").map(String.init) {
-    package.targets.removeAll { $0.isTest && !chosen.contains($0.name) }
-}
+// SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, a list with commas.
+let laterTiers = ["ClusterProcessTests", "LongTests", "TimeBoundTests"]
+let chosenTests = Context.environment["TEST_TARGETS"]?.split(separator: ",").map(String.init)
+package.targets.removeAll { $0.isTest && !(chosenTests?.contains($0.name) ?? !laterTiers.contains($0.name)) }

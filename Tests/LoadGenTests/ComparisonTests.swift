@@ -5,6 +5,7 @@ import LabKit
 import Testing
 
 @testable import LabComparison
+@testable import LabScenarios
 @testable import LoadCore
 @testable import LoadGenCommands
 @testable import StorageLab

@@ -6,6 +6,7 @@ import LabKit
 import Synchronization
 
 @testable import LoadCore
+@testable import LoadGenCommands
 
 final class FakeRESPServer: Sendable {
     enum Answer {

@@ -6,6 +6,7 @@ import Testing
 @testable import LabCluster
 @testable import LabScenarios
 @testable import LoadCore
+@testable import LoadGenCommands
 
 @Suite struct RunningClusterUnitTests {
     @Test func theLeaderStandsInTheAnswerToINFO() {

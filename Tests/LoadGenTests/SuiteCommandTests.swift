@@ -3,6 +3,7 @@ import ArgumentParser
 import Testing
 
 @testable import LabCluster
+@testable import LabScenarios
 @testable import LoadCore
 @testable import LoadGenCommands
 @testable import StorageLab

@@ -10,6 +10,7 @@ import StrataNode
 import StrataProtocol
 import SwiftProtobuf
 
+@testable import GRPCFrontEnd
 @testable import HTTPFrontEnd
 @testable import PeerNetworking
 @testable import RESPFrontEnd

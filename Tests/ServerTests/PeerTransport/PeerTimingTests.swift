@@ -5,6 +5,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
+@testable import PeerNetworking
 @testable import ServerConfig
 
 @Suite struct PeerTimingTests {

@@ -3,6 +3,7 @@ import Logging
 import Synchronization
 import Testing
 
+@testable import ServerConfig
 @testable import ServerRuntime
 
 @Suite struct FatalSignalTests {

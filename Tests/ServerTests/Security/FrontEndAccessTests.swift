@@ -7,6 +7,7 @@ import StrataProtocol
 import SwiftProtobuf
 import Testing
 
+@testable import FrontEndKit
 @testable import GRPCFrontEnd
 @testable import RESPFrontEnd
 
