@@ -382,7 +382,7 @@ let package = Package(
                 "TestSupport", "WebConsole", arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle,
                 logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
-        tests("ClientTests", ["StrataClient", "StrataProtocol", "Records"] + grpc + nio),
+        tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport"] + grpc + nio),
         .testTarget(
             name: "LabKitTests", dependencies: ["Base", "LabKit", "Telemetry", histogram], path: "Tests/LabKitTests",
             exclude: ["Fixtures"], swiftSettings: settings),

@@ -13,6 +13,8 @@ public struct ClientOptions: Hashable, Sendable {
     /// The client pings after two seconds of silence. A larger value helps a client on an overloaded machine, but
     /// delays failover when a server disappears.
     public var pingTimeout: Duration = .seconds(1)
+    /// How long connecting to a server may take, in real time.
+    var connectTimeout: Duration = .milliseconds(700)
     /// Largest message that is accepted from a server.
     public var responseBytesMax = 16 << 20
     /// The largest batch or single record that a producer accepts. A server ends the stream if a message is too long.

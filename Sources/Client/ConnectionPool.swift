@@ -30,9 +30,8 @@ final class ConnectionPool: Sendable {
     private static let backoffMax = Duration.milliseconds(250)
     /// The largest HTTP/2 frame. With the usual 16 KiB a batch of records passes every handler in many parts.
     private static let frameBytesMax = 256 * 1024
-    private static let liveness = SocketLiveness(connectTimeout: .milliseconds(700), unacknowledgedMax: .seconds(2))
 
-    /// How long `close()` waits for calls in flight.
+    /// How long `close()` waits for calls in flight, in real time.
     private static let closeTimeout = Duration.seconds(1)
 
     private struct State {
@@ -119,6 +118,8 @@ final class ConnectionPool: Sendable {
         config.backoff.initial = .milliseconds(20)
         config.backoff.max = backoffMax
         config.connection.keepalive = .init(time: pingAfter, timeout: options.pingTimeout, allowWithoutCalls: true)
+        let liveness = SocketLiveness(
+            connectTimeout: TimeAmount(options.connectTimeout), unacknowledgedMax: .seconds(2))
         config.channelDebuggingCallbacks.onCreateTCPConnection = { channel in
             do {
                 try handshakes?.secure(channel, host: host)

@@ -28,10 +28,10 @@ final class PartitionRouting: Sendable {
     func endLookup(of topic: String) { asked.withLock { _ = $0.remove(topic) } }
 
     /// Waits until the topic's lookup ends, at most until the deadline.
-    func waitForLookup(of topic: String, until deadline: ContinuousClock.Instant) async {
-        while asked.withLock({ $0.contains(topic) }), ContinuousClock.now < deadline, !Task.isCancelled {
+    func waitForLookup(of topic: String, until deadline: ClientClock.Instant, on clock: ClientClock) async {
+        while asked.withLock({ $0.contains(topic) }), clock.now < deadline, !Task.isCancelled {
             // A cancelled sleep ends the wait early.
-            try? await Task.sleep(for: .milliseconds(2))
+            try? await clock.sleep(for: .milliseconds(2))
         }
     }
 }

@@ -33,15 +33,13 @@ extension StrataClient {
     private static let attemptMin = Duration.milliseconds(250)
 
     /// The deadline of a request that begins now.
-    var newDeadline: ContinuousClock.Instant { .now + options.requestTimeout }
+    var newDeadline: ClientClock.Instant { clock.now + options.requestTimeout }
 
-    /// The options for one attempt, which must end by the request's deadline.
+    /// The time limit of an attempt that begins now, which must end by the request's deadline.
     /// - Parameter isRepeatable: limits the attempt to `attemptTimeout`, so that one server can't use up all the time.
-    func callOptions(until deadline: ContinuousClock.Instant, isRepeatable: Bool) -> CallOptions {
-        var callOptions = streamOptions
-        let left = max(deadline - .now, .zero)
-        callOptions.timeout = isRepeatable ? min(left, options.attemptTimeout) : left
-        return callOptions
+    func attemptTime(until deadline: ClientClock.Instant, isRepeatable: Bool) -> Duration {
+        let left = max(deadline - clock.now, .zero)
+        return isRepeatable ? min(left, options.attemptTimeout) : left
     }
 
     /// Runs `attempt` against one endpoint after another, until one succeeds or fails for good, or the deadline comes.
@@ -50,14 +48,15 @@ extension StrataClient {
     ///   - deadline: limits all attempts and pauses together.
     ///   - isRepeatable: an attempt whose answer is late may be sent to another server.
     func retrying<Value: Sendable>(
-        first: String?, until deadline: ContinuousClock.Instant, isRepeatable: Bool = true,
-        _ attempt: @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
+        first: String?, until deadline: ClientClock.Instant, isRepeatable: Bool = true,
+        _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
     ) async throws(ClientError) -> Value {
         var address = first ?? anyEndpoint()
         var refusing: Set<String> = []
         while true {
             let failure: ClientError
-            switch await attempt(address, callOptions(until: deadline, isRepeatable: isRepeatable)) {
+            let timeout = attemptTime(until: deadline, isRepeatable: isRepeatable)
+            switch await clock.call(within: timeout, streamOptions, { [address] in await attempt(address, $0) }) {
             case .done(let value): return value
             case .failed(let error):
                 // One node with a bad certificate must not fail a request that another node can serve.
@@ -72,9 +71,9 @@ extension StrataClient {
             }
             // An attempt with hardly any time left would turn `unavailable` into `unknown`.
             let shortest = options.retryPause + min(options.requestTimeout / 4, Self.attemptMin)
-            guard ContinuousClock.now + shortest < deadline, !Task.isCancelled else { throw failure }
+            guard clock.now + shortest < deadline, !Task.isCancelled else { throw failure }
             // A cancelled sleep ends the wait early; the next round then gives up.
-            try? await Task.sleep(for: options.retryPause)
+            try? await clock.sleep(for: options.retryPause)
         }
     }
 

@@ -51,7 +51,7 @@ extension StrataClient {
     /// The gRPC addresses of all members, as one of them knows them.
     public func members() async throws(ClientError) -> [String] { try await members(until: newDeadline) }
 
-    func members(until deadline: ContinuousClock.Instant) async throws(ClientError) -> [String] {
+    func members(until deadline: ClientClock.Instant) async throws(ClientError) -> [String] {
         try await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<[String]> in
             do {
                 let response = try await self.broker(address).fetchMetadata(.init(), options: options)
@@ -65,12 +65,12 @@ extension StrataClient {
     /// Asks one node about itself, once.
     /// - Throws: when it does not answer in time; a ``ClientError`` when it refuses the caller.
     public func describeNode(at address: String, within timeout: Duration) async throws -> NodeDetails {
-        var callOptions = streamOptions
-        callOptions.timeout = timeout
         let client = Strata_V1_Admin.Client(wrapping: try pool.connection(to: address))
         let response: Strata_V1_DescribeNodeResponse
         do {
-            response = try await client.describeNode(.init(), options: callOptions)
+            response = try await clock.throwingCall(within: timeout, streamOptions) {
+                try await client.describeNode(.init(), options: $0)
+            }
         } catch let error as RPCError {
             if let refusal = ClientError.refusal(error) { throw refusal }
             throw error

@@ -147,7 +147,7 @@ extension StrataClient {
             (address, options) async -> Attempt<BatchReceipt> in
             // The server gives up when this attempt does.
             var message = unsent
-            message.timeoutMs = options.timeout.map(Self.milliseconds) ?? 0
+            message.timeoutMs = Self.milliseconds(self.attemptTime(until: deadline, isRepeatable: isIdempotent))
             let sent = SentFlag()
             let response: Strata_V1_ProduceResponse
             do {

@@ -103,8 +103,8 @@ extension StrataClient {
                 Self.take(seen, into: &described)
             }
             let isComplete = described.allSatisfy { $0.partitions.allSatisfy(\.isFromLeader) }
-            if isComplete || ContinuousClock.now + options.retryPause * 4 >= deadline { return described }
-            try? await Task.sleep(for: options.retryPause * 4)
+            if isComplete || clock.now + options.retryPause * 4 >= deadline { return described }
+            try? await clock.sleep(for: options.retryPause * 4)
         }
     }
 
@@ -124,7 +124,7 @@ extension StrataClient {
     }
 
     private func topics(
-        _ names: [String], first: String? = nil, until deadline: ContinuousClock.Instant
+        _ names: [String], first: String? = nil, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> [TopicInfo] {
         var request = Strata_V1_FetchMetadataRequest()
         request.topics = names
@@ -170,11 +170,11 @@ extension StrataClient {
     /// Returns the cached address of a partition's leader, or asks the cluster.
     /// - Returns: nil if no leader is known. The caller may then try any server.
     func leader(
-        _ topic: String, _ partition: UInt32, until deadline: ContinuousClock.Instant
+        _ topic: String, _ partition: UInt32, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> String? {
         if let known = routing.leader(topic, partition) { return known }
         guard routing.beginLookup(of: topic) else {
-            await routing.waitForLookup(of: topic, until: deadline)
+            await routing.waitForLookup(of: topic, until: deadline, on: clock)
             return routing.leader(topic, partition)
         }
         defer { routing.endLookup(of: topic) }
@@ -189,7 +189,7 @@ extension StrataClient {
 
     /// Fetches the high watermark from the partition's leader.
     func endOffset(
-        _ topic: String, _ partition: UInt32, until deadline: ContinuousClock.Instant
+        _ topic: String, _ partition: UInt32, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> UInt64 {
         var request = Strata_V1_FetchMetadataRequest()
         request.topics = [topic]

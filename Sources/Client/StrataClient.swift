@@ -20,18 +20,24 @@ public final class StrataClient: Sendable {
     /// The options that the client was created with.
     public let options: ClientOptions
 
+    let clock: ClientClock
     let pool: ConnectionPool
     let routing = PartitionRouting()
     /// Caches each consumer group's coordinator, under the group's name and partition 0.
     let coordinators = PartitionRouting()
-    let commits = CommitQueue()
-    let sessions = WriteSessions()
+    let commits: CommitQueue
+    let sessions: WriteSessions
     private let next = Atomic<Int>(0)
 
     /// Creates a client, which connects on first use.
     /// - Throws: ``ClientError/Code/invalid`` if `endpoints` is empty or has a malformed address, or if credentials
     ///   would cross a network without TLS.
-    public init(endpoints: [String], options: ClientOptions = ClientOptions()) throws(ClientError) {
+    public convenience init(endpoints: [String], options: ClientOptions = ClientOptions()) throws(ClientError) {
+        try self.init(endpoints: endpoints, options: options, clock: ContinuousClock())
+    }
+
+    /// Creates a client whose deadlines, pauses, lingers and heartbeats follow `clock`.
+    package init(endpoints: [String], options: ClientOptions, clock: some Clock<Duration>) throws(ClientError) {
         guard !endpoints.isEmpty else {
             throw ClientError(.invalid, "a client needs the address of at least one server")
         }
@@ -41,6 +47,9 @@ public final class StrataClient: Sendable {
         }
         self.endpoints = endpoints
         self.options = options
+        self.clock = ClientClock(clock)
+        commits = CommitQueue(clock: self.clock)
+        sessions = WriteSessions(clock: self.clock)
         pool = ConnectionPool(options)
     }
 

@@ -68,7 +68,10 @@ final class WriteSessions: Sendable {
         }
     }
 
+    private let clock: ClientClock
     private let state = Mutex(State())
+
+    init(clock: ClientClock) { self.clock = clock }
 
     /// Leases a sequence, or tells the caller to open a session or to wait.
     func step() -> Step {
@@ -91,9 +94,6 @@ final class WriteSessions: Sendable {
             return .open
         }
     }
-
-    /// A session is being opened.
-    var isOpening: Bool { state.withLock { $0.isOpening } }
 
     /// Adds the session that the caller opened after `Step.open`.
     func opened(_ client: UInt64) {
@@ -146,19 +146,19 @@ final class WriteSessions: Sendable {
     }
 
     /// Waits until something has changed since `change`, the deadline has come, or the task is cancelled.
-    func wait(since change: UInt64, until deadline: ContinuousClock.Instant) async {
+    func wait(since change: UInt64, until deadline: ClientClock.Instant) async {
         let id = state.withLock { state in
             state.nextWaiter += 1
             return state.nextWaiter
         }
         let timer = Task {
-            try? await Task.sleep(until: deadline, clock: .continuous)
+            try? await clock.sleep(until: deadline)
             self.leave(id)
         }
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let goesOn = state.withLock { state in
-                    if state.changes != change || Task.isCancelled || ContinuousClock.now >= deadline { return true }
+                    if state.changes != change || Task.isCancelled || clock.now >= deadline { return true }
                     state.waiters.append(Waiter(id: id, continuation: continuation))
                     return false
                 }
@@ -213,7 +213,7 @@ extension StrataClient {
     }
 
     private func send<Value: Sendable>(
-        isIdempotent: Bool, session: Strata_V1_SessionSequence?, until deadline: ContinuousClock.Instant,
+        isIdempotent: Bool, session: Strata_V1_SessionSequence?, until deadline: ClientClock.Instant,
         _ attempts: AttemptCount,
         _ attempt: @escaping @Sendable (String, CallOptions, Strata_V1_SessionSequence?, SentFlag) async throws -> Value
     ) async throws(ClientError) -> Value {
@@ -243,13 +243,13 @@ extension StrataClient {
     }
 
     /// Leases a sequence. Opens a session, up to `sessionsMax`, if all are full and none is being opened.
-    private func lease(until deadline: ContinuousClock.Instant) async throws(ClientError) -> WriteSessions.Lease {
+    private func lease(until deadline: ClientClock.Instant) async throws(ClientError) -> WriteSessions.Lease {
         while true {
             switch sessions.step() {
             case .take(let lease): return lease
             case .closed: throw ClientError(.closed, "the client is closed")
             case .wait(let change):
-                guard ContinuousClock.now < deadline, !Task.isCancelled else {
+                guard clock.now < deadline, !Task.isCancelled else {
                     throw ClientError(.unavailable, "no session had room for the write in time; nothing was written")
                 }
                 await sessions.wait(since: change, until: deadline)
@@ -264,7 +264,7 @@ extension StrataClient {
         }
     }
 
-    private func openSession(until deadline: ContinuousClock.Instant) async throws(ClientError) -> UInt64 {
+    private func openSession(until deadline: ClientClock.Instant) async throws(ClientError) -> UInt64 {
         try await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<UInt64> in
             do {
                 // An unused session expires by itself.
@@ -276,19 +276,19 @@ extension StrataClient {
     }
 
     /// Closes all sessions, so that the cluster need not keep them until they expire.
-    func closeSessions(within limit: Duration = StrataClient.closeTimeout) async {
-        let deadline = ContinuousClock.now + min(options.requestTimeout, limit)
+    func closeSessions() async {
+        let deadline = clock.now + min(options.requestTimeout, Self.closeTimeout)
         while true {
             let left = sessions.close()
             await withTaskGroup(of: Void.self) { group in
                 for client in left.clients { group.addTask { await self.closeSession(client, until: deadline) } }
             }
-            guard left.isOpening, ContinuousClock.now < deadline, !Task.isCancelled else { return }
+            guard left.isOpening, clock.now < deadline, !Task.isCancelled else { return }
             await sessions.wait(since: left.change, until: deadline)
         }
     }
 
-    private func closeSession(_ client: UInt64, until deadline: ContinuousClock.Instant) async {
+    private func closeSession(_ client: UInt64, until deadline: ClientClock.Instant) async {
         var request = Strata_V1_CloseSessionRequest()
         request.client = client
         let message = request

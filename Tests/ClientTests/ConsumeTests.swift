@@ -4,15 +4,14 @@ import Foundation
 import GRPCCore
 import StrataProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import StrataClient
 
 @Suite struct ConsumeTests {
-    private func client(_ endpoints: [String], milliseconds: Int = 60_000) throws -> StrataClient {
-        var options = ClientOptions.patient
-        options.requestTimeout = .milliseconds(milliseconds)
-        return try StrataClient(endpoints: endpoints, options: options)
+    private func client(_ endpoints: [String]) throws -> StrataClient {
+        try StrataClient(endpoints: endpoints, options: .patient)
     }
 
     private static let stopping = RPCError(
@@ -76,28 +75,34 @@ import Testing
     @Test func aFollowWhoseServersStayAwayFailsWithTheirReason() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             cluster.state.withLock { $0.onConsume = { _, _ in throw Self.stopping } }
-            let client = try client(addresses, milliseconds: 9000)
+            let (client, clock) = try StrataClient.onManualClock(addresses) { $0.requestTimeout = .milliseconds(420) }
             let error = await #expect(throws: ClientError.self) {
                 _ = try await read(1, client, from: .earliest, follow: true)
             }
             #expect(error?.code == .unavailable && error?.description.contains("shutting down") == true)
+            #expect(clock.elapsed == .milliseconds(400) && cluster.state.withLock { $0.consumes.count } == 9)
             await client.close()
         }
     }
 
-    /// The node waits for a leader before it refuses. The client must not count that time as a healthy stream.
-    @Test func aReadThatIsRefusedSlowlyEndsAtItsDeadline() async throws {
+    /// The node waits for a leader before it refuses. Only a stream that outlives an attempt counts as healthy, and
+    /// restarts the time.
+    @Test(arguments: [(300, 2), (301, 6)])
+    func aReadThatIsRefusedSlowlyEndsAtItsDeadline(milliseconds: Int, streams: Int) async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
+            let (client, clock) = try StrataClient.onManualClock(addresses) {
+                $0.requestTimeout = .milliseconds(420)
+                $0.attemptTimeout = .milliseconds(300)
+            }
             cluster.state.withLock { state in
-                state.consumeDelay = .milliseconds(1100)
-                // The sixth stream succeeds, so the test ends even if the client ignores its deadline.
-                state.onConsume = { call, _ in if call < 6 { throw Self.stopping } }
+                state.onConsume = { call, _ in
+                    clock.advance(by: .milliseconds(milliseconds))
+                    if call < 6 { throw Self.stopping }
+                }
             }
-            let client = try client(addresses, milliseconds: 1500)
-            let error = await #expect(throws: ClientError.self) {
-                _ = try await read(1, client, from: .earliest, follow: false)
-            }
-            #expect(error?.code == .unavailable)
+            let result = try await Pending { try await read(1, client, from: .earliest, follow: false) }.result()
+            #expect(result.code == (streams < 6 ? .unavailable : nil))
+            #expect(cluster.state.withLock { $0.consumes.count } == streams)
             await client.close()
         }
     }

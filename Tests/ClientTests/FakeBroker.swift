@@ -93,7 +93,7 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
     func produce(
         request: Strata_V1_ProduceRequest, context: ServerContext
     ) async throws -> Strata_V1_ProduceResponse {
-        if case .hang = cluster.hanging() { try await Task.sleep(for: .seconds(600)) }
+        if case .hang = cluster.hanging() { throw await cluster.hang(context) }
         return try append(request)
     }
 
@@ -102,7 +102,9 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
         response: RPCWriter<Strata_V1_ProduceResponse>, context: ServerContext
     ) async throws {
         for try await message in request {
-            if case .hang = cluster.hanging() { try await Task.sleep(for: .seconds(600)) }
+            cluster.state.withLock { $0.streamedBatches += 1 }
+            while cluster.state.withLock({ $0.holdsBatches }) { try await Task.sleep(for: .milliseconds(1)) }
+            if case .hang = cluster.hanging() { throw await cluster.hang(context) }
             try await response.write(try append(message))
         }
     }
@@ -125,7 +127,7 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
         case .fail(let code):
             response.error = code
             response.errorMessage = "as the test wants"
-        case .hang: try await Task.sleep(for: .seconds(600))
+        case .hang: throw await cluster.hang(context)
         case .honest, .status, .failAfterwards: break
         }
         return response
@@ -141,6 +143,7 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
         request: Strata_V1_FetchMetadataRequest, context: ServerContext
     ) async throws -> Strata_V1_FetchMetadataResponse {
         let state = cluster.state.withLock { $0 }
+        state.onPreparation()
         return .with { response in
             response.topics = [
                 .with { topic in
@@ -167,7 +170,6 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
     func consumeBatches(
         request: Strata_V1_ConsumeRequest, response: RPCWriter<Strata_V1_RecordBatches>, context: ServerContext
     ) async throws {
-        try await Task.sleep(for: cluster.state.withLock { $0.consumeDelay })
         let state = try cluster.state.withLock { state in
             state.consumes.append(request)
             try state.onConsume(state.consumes.count, &state)

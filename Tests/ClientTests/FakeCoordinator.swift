@@ -1,22 +1,32 @@
-// The group coordinator of a fake node. It assigns partition 0 of "events" to every member, and stores no offsets.
+// The group coordinator of a fake node. It assigns partition 0 of "events" to every member, and knows no offsets.
 import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
 
 final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
-    /// When each request for offsets arrived.
-    let fetches = Mutex<[ContinuousClock.Instant]>([])
+    let heartbeats = Counter()
+    /// Requests for offsets.
+    let fetches = Counter()
+    private let offsets = Mutex<[UInt64]>([])
     private let firstFetchError: RPCError?
+    private let answeredHeartbeats: Int
 
-    init(firstFetchError: RPCError? = nil) {
+    /// - Parameter answeredHeartbeats: later heartbeats fail.
+    init(firstFetchError: RPCError? = nil, answeredHeartbeats: Int = .max) {
         self.firstFetchError = firstFetchError
+        self.answeredHeartbeats = answeredHeartbeats
     }
+
+    /// The offsets of all commits, in order.
+    var committed: [UInt64] { offsets.withLock { $0 } }
 
     func heartbeat(
         request: Strata_V1_GroupHeartbeatRequest, context: ServerContext
-    ) -> Strata_V1_GroupHeartbeatResponse {
-        .with { response in
+    ) throws -> Strata_V1_GroupHeartbeatResponse {
+        heartbeats.add()
+        guard heartbeats.value <= answeredHeartbeats else { throw RPCError(code: .unavailable, message: "cut off") }
+        return .with { response in
             response.memberEpoch = 1
             response.heartbeatIntervalMs = 1000
             response.assignment = [
@@ -31,10 +41,8 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     func fetchOffsets(
         request: Strata_V1_FetchOffsetsRequest, context: ServerContext
     ) throws -> Strata_V1_FetchOffsetsResponse {
-        try fetches.withLock { fetches in
-            fetches.append(.now)
-            if fetches.count == 1, let firstFetchError { throw firstFetchError }
-        }
+        fetches.add()
+        if fetches.value == 1, let firstFetchError { throw firstFetchError }
         return .init()
     }
 
@@ -49,7 +57,8 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     }
 
     func commitMany(request: Strata_V1_CommitManyRequest, context: ServerContext) -> Strata_V1_CommitManyResponse {
-        .init()
+        offsets.withLock { $0 += request.commits.flatMap(\.offsets).map(\.offset) }
+        return .with { $0.commits = request.commits.map { _ in Strata_V1_CommitOffsetsResponse() } }
     }
 
     func listGroups(request: Strata_V1_ListGroupsRequest, context: ServerContext) -> Strata_V1_ListGroupsResponse {

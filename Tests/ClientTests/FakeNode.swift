@@ -10,9 +10,10 @@ import Synchronization
 @testable import StrataClient
 
 extension ClientOptions {
-    /// Long timeouts, because servers, client and other tests share the processors. Tests of deadlines set their own.
+    /// Time limits that only end a test that hangs. Tests of times use a manual clock.
     static var patient: ClientOptions {
         var options = ClientOptions()
+        options.connectTimeout = .seconds(60)
         options.pingTimeout = .seconds(60)
         options.requestTimeout = .seconds(60)
         options.attemptTimeout = .seconds(20)
@@ -52,17 +53,22 @@ final class FakeCluster: Sendable {
         var consumes: [Strata_V1_ConsumeRequest] = []
         /// How many batches a stream delivers before it ends without an error; nil for all.
         var batchesPerStream: Int?
-        /// How long each reading stream waits before it does anything.
-        var consumeDelay = Duration.zero
+        /// Called before a look-up of topics or the opening of a session is answered.
+        var onPreparation: @Sendable () -> Void = {}
         /// Called when a consume stream starts, with its number (from 1). A thrown error ends the stream.
         var onConsume: @Sendable (Int, inout State) throws -> Void = { _, _ in }
         /// Calls of any kind, for `script`.
         var calls = 0
-        /// Replaces the script while it is set. Use it for a fault that must outlast a deadline: the number of calls
-        /// that fit before a deadline depends on the machine.
+        /// Replaces the script while it is set. Use it for a fault that must outlast a deadline.
         var forcedStep: Step?
         /// While it is true, requests to open a session wait.
         var holdsNewSessions = false
+        /// While it is true, batches of streams wait.
+        var holdsBatches = false
+        /// Batches of streams that have arrived, held or not.
+        var streamedBatches = 0
+        /// Calls that got the step `hang`.
+        var hangingCalls = 0
     }
 
     enum Step: Sendable {
@@ -93,6 +99,12 @@ final class FakeCluster: Sendable {
             })
     }
 
+    /// Counts the call, and waits until the client gives it up.
+    func hang(_ context: ServerContext) async -> RPCError {
+        state.withLock { $0.hangingCalls += 1 }
+        return await context.hang()
+    }
+
     private func step(ofCall call: Int) -> Step { state.withLock { $0.forcedStep } ?? script(call) }
 
     /// Runs `body` while `count` nodes serve.
@@ -102,10 +114,13 @@ final class FakeCluster: Sendable {
         _ body: @Sendable (FakeCluster, [String]) async throws -> Value
     ) async throws -> Value {
         let cluster = FakeCluster(script: script)
+        // By default a server closes the connection after a few of the client's pings.
+        var config = HTTP2ServerTransport.Posix.Config.defaults
+        config.connection.keepalive.clientBehavior = .init(minPingIntervalWithoutCalls: .zero, allowWithoutCalls: true)
         let servers = (0..<count).map { index in
             GRPCServer(
                 transport: .http2NIOPosix(
-                    address: .ipv4(host: "127.0.0.1", port: 0), transportSecurity: .plaintext),
+                    address: .ipv4(host: "127.0.0.1", port: 0), transportSecurity: .plaintext, config: config),
                 services: [FakeBroker(cluster: cluster, index: index), FakeKeyValue(cluster: cluster)] + services)
         }
         return try await withThrowingTaskGroup(of: Void.self) { group in
@@ -123,14 +138,15 @@ final class FakeCluster: Sendable {
             }
             let known = addresses
             cluster.state.withLock { $0.addresses = known }
-            let result = try await body(cluster, known)
+            let result: Result<Value, any Error>
+            do { result = .success(try await body(cluster, known)) } catch { result = .failure(error) }
             // Shut down gracefully first: a cancelled server drops an arriving call unread, which traps ("Deinited
-            // NIOAsyncWriter without calling finish()"). The wait is bounded because hanging calls never end.
+            // NIOAsyncWriter without calling finish()"). The wait is bounded because a failed test leaves calls open.
             for server in servers { server.beginGracefulShutdown() }
-            let patience = ContinuousClock.now + .seconds(3)
-            while ended.value < count, ContinuousClock.now < patience { try? await Task.sleep(for: .milliseconds(5)) }
+            let patience = ContinuousClock.now + .seconds(10)
+            while ended.value < count, ContinuousClock.now < patience { try? await Task.sleep(for: .milliseconds(1)) }
             group.cancelAll()
-            return result
+            return try result.get()
         }
     }
 }
@@ -138,16 +154,16 @@ final class FakeCluster: Sendable {
 struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
     let cluster: FakeCluster
 
-    private func obey() async throws {
+    private func obey(_ context: ServerContext) async throws {
         switch cluster.step() {
         case .status(let error): throw error
-        case .hang: try await Task.sleep(for: .seconds(600))
+        case .hang: throw await cluster.hang(context)
         case .honest, .fail, .failAfterwards: break
         }
     }
 
     func put(request: Strata_V1_PutRequest, context: ServerContext) async throws -> Strata_V1_PutResponse {
-        try await obey()
+        try await obey(context)
         return cluster.state.withLock { state in
             state.values[request.key] = request.value
             return .with { $0.revision = UInt64(state.values.count) }
@@ -155,7 +171,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
     }
 
     func get(request: Strata_V1_GetRequest, context: ServerContext) async throws -> Strata_V1_GetResponse {
-        try await obey()
+        try await obey(context)
         let value = cluster.state.withLock { $0.values[request.key] }
         return .with { response in
             response.found = value != nil
@@ -164,7 +180,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
     }
 
     func delete(request: Strata_V1_DeleteRequest, context: ServerContext) async throws -> Strata_V1_DeleteResponse {
-        try await obey()
+        try await obey(context)
         cluster.state.withLock { $0.values[request.key] = nil }
         return .init()
     }
@@ -184,7 +200,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
             state.answers[id] = number + request.by
             return number + request.by
         }
-        try await obey()
+        try await obey(context)
         return .with { $0.value = value }
     }
 
@@ -192,8 +208,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
         request: Strata_V1_OpenSessionRequest, context: ServerContext
     ) async throws -> Strata_V1_OpenSessionResponse {
         while cluster.state.withLock({ $0.holdsNewSessions }) { try await Task.sleep(for: .milliseconds(1)) }
-        // Long enough for every write of a test to come while the first session is being opened.
-        try await Task.sleep(for: .milliseconds(50))
+        cluster.state.withLock { $0.onPreparation }()
         let client = cluster.state.withLock { state in
             state.sessionsOpened += 1
             state.sessions.insert(state.sessionsOpened)

@@ -3,17 +3,20 @@ import Foundation
 import GRPCCore
 import StrataProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import StrataClient
 
 @Suite struct MembershipFailureTests {
     /// Joins a group and returns the offset of the first record.
-    private func firstOffset(from start: ConsumeStart, at addresses: [String]) async throws -> UInt64? {
+    private func firstOffset(
+        from start: ConsumeStart, at addresses: [String], clock: ManualClock = ManualClock(skipping: .milliseconds(100))
+    ) async throws -> UInt64? {
         var clientOptions = ClientOptions.patient
         // No time is left for a retry, so every failure reaches the member at once.
         clientOptions.retryPause = clientOptions.requestTimeout * 2
-        let client = try StrataClient(endpoints: addresses, options: clientOptions)
+        let client = try StrataClient(endpoints: addresses, options: clientOptions, clock: clock)
         var options = ConsumerOptions()
         options.sessionTimeout = .seconds(600)
         options.commitInterval = nil
@@ -63,19 +66,21 @@ import Testing
         let coordinator = FakeCoordinator(firstFetchError: RPCError(code: .unavailable, message: "not now"))
         try await FakeCluster.with(nodes: 1, services: [coordinator]) { cluster, addresses in
             cluster.state.withLock { $0.batches = [Data([1])] }
-            let offset = try await firstOffset(from: .earliest, at: addresses)
-            #expect(offset == 0)
+            let clock = ManualClock()
+            let reading = Pending { try await firstOffset(from: .earliest, at: addresses, clock: clock) }
+            try await waitUntil("the member pauses") { reading.hasEnded || clock.wakeUps == [.milliseconds(100)] }
+            #expect(coordinator.fetches.value == 1)
+            #expect(try await reading.end(at: .milliseconds(100), of: clock).get() == 0)
+            #expect(coordinator.fetches.value == 2)
         }
-        let fetches = coordinator.fetches.withLock { $0 }
-        try #require(fetches.count >= 2)
-        let pause = fetches[0].duration(to: fetches[1])
-        #expect(pause >= .milliseconds(90))
     }
 
     @Test func heartbeatsPauseAgainAfterARevokedPartitionIsLost() async throws {
-        let ownership = Ownership(recordsMax: 1)
+        let time = ManualClock()
+        let clock = ClientClock(time)
+        let ownership = Ownership(recordsMax: 1, clock: clock)
         let partition = OwnedPartition(topic: "events", topicID: 1, number: 0)
-        let end = ContinuousClock.now + .seconds(3600)
+        let end = clock.now + .seconds(3600)
         _ = ownership.assign([partition], until: end, revocationEnd: end)
         let record = IncomingRecord(partition: 0, offset: 0, timestampMilliseconds: 0, key: nil, value: nil)
         _ = await ownership.offer(record, of: partition)
@@ -83,7 +88,7 @@ import Testing
         _ = ownership.assign([], until: end, revocationEnd: end)
         ownership.finishCurrent()
         ownership.loseAll()
-        let pause = await ContinuousClock().measure { await ownership.waitForReader(.milliseconds(100)) }
-        #expect(pause >= .milliseconds(90))
+        try await Pending { await ownership.waitForReader(.milliseconds(100)) }.end(at: .milliseconds(100), of: time)
+            .get()
     }
 }

@@ -1,5 +1,6 @@
 // A group member delivers no record of a partition that another member may own. It releases a partition only when its
 // reader is done with it.
+import TestSupport
 import Testing
 
 @testable import StrataClient
@@ -7,7 +8,11 @@ import Testing
 @Suite struct OwnershipTests {
     private let first = OwnedPartition(topic: "events", topicID: 7, number: 0)
     private let second = OwnedPartition(topic: "events", topicID: 7, number: 1)
-    private let later = ContinuousClock.now + .seconds(3600)
+    private let time = ManualClock()
+    private let clock: ClientClock
+    private var later: ClientClock.Instant { clock.now + .seconds(3600) }
+
+    init() { clock = ClientClock(time) }
 
     private func record(_ offset: UInt64, _ partition: OwnedPartition) -> IncomingRecord {
         IncomingRecord(
@@ -15,7 +20,7 @@ import Testing
     }
 
     @Test func recordsOfAllPartitionsTakeTurns() async throws {
-        let ownership = Ownership(recordsMax: 10)
+        let ownership = Ownership(recordsMax: 10, clock: clock)
         #expect(ownership.assign([first, second], until: later, revocationEnd: later) == [first, second])
         for offset in UInt64(0)..<3 {
             for partition in [first, second] {
@@ -31,7 +36,7 @@ import Testing
     }
 
     @Test func aRecordCountsOnceTheNextIsAskedFor() async throws {
-        let ownership = Ownership(recordsMax: 10)
+        let ownership = Ownership(recordsMax: 10, clock: clock)
         _ = ownership.assign([first], until: later, revocationEnd: later)
         for offset in UInt64(5)..<8 { #expect(await ownership.offer(record(offset, first), of: first)) }
         _ = try await ownership.next()
@@ -44,7 +49,7 @@ import Testing
     }
 
     @Test func aRevokedPartitionWaitsForTheReader() async throws {
-        let ownership = Ownership(recordsMax: 10)
+        let ownership = Ownership(recordsMax: 10, clock: clock)
         _ = ownership.assign([first, second], until: later, revocationEnd: later)
         for offset in UInt64(0)..<3 { #expect(await ownership.offer(record(offset, first), of: first)) }
         _ = try await ownership.next()
@@ -59,51 +64,59 @@ import Testing
         #expect(ownership.all == [second] && !ownership.hasRevoked)
     }
 
-    @Test func nothingIsDeliveredOnceTheSessionIsOver() async throws {
-        let ownership = Ownership(recordsMax: 10)
-        _ = ownership.assign([first], until: .now + .milliseconds(50), revocationEnd: later)
-        #expect(await ownership.offer(record(0, first), of: first))
-        try await Task.sleep(for: .milliseconds(60))
-        #expect(ownership.isOver)
-        let reading = Task { try await ownership.next() }
-        try await Task.sleep(for: .milliseconds(50))
+    /// A reader whose value is the offset of its next record; -1 at the end, -2 after a failure.
+    private func reader(_ ownership: Ownership) -> SteppedTask<Int> {
+        SteppedTask {
+            do { return try await ownership.next().map { Int($0.offset) } ?? -1 } catch { return -2 }
+        }
+    }
+
+    @Test func nothingIsDeliveredOnceTheSessionIsOver() async {
+        let ownership = Ownership(recordsMax: 10, clock: clock)
+        _ = ownership.assign([first], until: clock.now + .milliseconds(50), revocationEnd: later)
+        for offset in UInt64(0)..<2 { #expect(await ownership.offer(record(offset, first), of: first)) }
+        time.advance(to: .milliseconds(49))
+        #expect(!ownership.isOver && reader(ownership).step() == 0)
+        time.advance(to: .milliseconds(50))
+        let reading = reader(ownership)
+        #expect(ownership.isOver && reading.step() == nil)
         ownership.loseAll()
         #expect(ownership.assign([first], until: later, revocationEnd: later) == [first])
         #expect(await ownership.offer(record(4, first), of: first))
-        #expect(try await reading.value?.offset == 4)
+        #expect(reading.step() == 4)
     }
 
     @Test func aSlowReaderThrottlesFetching() async throws {
-        let ownership = Ownership(recordsMax: 2)
+        let ownership = Ownership(recordsMax: 2, clock: clock)
         let first = self.first
         let records = (UInt64(0)..<6).map { record($0, first) }
         _ = ownership.assign([first], until: later, revocationEnd: later)
-        let giving = Task {
-            for record in records { guard await ownership.offer(record, of: first) else { return false } }
+        let taken = Counter()
+        let giving = SteppedTask {
+            for record in records where await ownership.offer(record, of: first) { taken.add() }
             return true
         }
-        for offset in UInt64(0)..<6 { #expect(try await ownership.next()?.offset == offset) }
-        #expect(await giving.value)
+        for offset in 0..<6 {
+            #expect(giving.step() == (offset < 4 ? nil : true))
+            #expect(taken.value == min(offset + 2, 6))
+            #expect(reader(ownership).step() == offset)
+        }
     }
 
-    @Test func theEndAndAFailureReachTheReader() async throws {
-        let ownership = Ownership(recordsMax: 2)
-        let reading = Task { try await ownership.next() }
+    @Test func theEndAndAFailureReachTheReader() async {
+        let ownership = Ownership(recordsMax: 2, clock: clock)
+        let reading = reader(ownership)
+        #expect(reading.step() == nil)
         ownership.close()
-        #expect(try await reading.value == nil)
-        let failing = Ownership(recordsMax: 2)
+        #expect(reading.step() == -1)
+        let failing = Ownership(recordsMax: 2, clock: clock)
         failing.fail(ClientError(.invalid, "no"))
         await #expect(throws: ClientError(.invalid, "no")) { try await failing.next() }
     }
 
     /// The timeout may fire before the waiter is registered. The wait must still end.
-    @Test func aWaitThatIsOverAtOnceEnds() async {
-        await withTaskGroup(of: Void.self) { group in
-            for _ in 0..<8 {
-                group.addTask {
-                    for _ in 0..<2_000 { await Ownership(recordsMax: 1).waitForReader(.zero) }
-                }
-            }
-        }
+    @Test func aWaitThatIsOverAtOnceEnds() {
+        let ownership = Ownership(recordsMax: 1, clock: ClientClock(LostTimerClock()))
+        #expect(SteppedTask { await ownership.waitForReader(.zero) }.step() != nil)
     }
 }

@@ -1,33 +1,12 @@
 // Concurrent senders never put more than `batchesMax` batches into a pipelined producer.
-import Synchronization
 import Testing
 
 @testable import StrataClient
 
 @Suite struct PartitionProducerRoomTests {
-    /// Sends one batch, in a task that runs only during `step()`.
-    private final class Sender: TaskExecutor {
-        private let jobs = Mutex<[UnownedJob]>([])
-        private let hasReturned = Mutex(false)
-
-        init(_ producer: PartitionProducer, id: UInt64) {
-            Task.detached(executorPreference: self) {
-                try? await producer.send([1], id: id)
-                self.hasReturned.withLock { $0 = true }
-            }
-        }
-
-        func enqueue(_ job: consuming ExecutorJob) {
-            let job = UnownedJob(job)
-            jobs.withLock { $0.append(job) }
-        }
-
-        /// Runs the task until it waits or ends.
-        /// - Returns: whether `send` has returned.
-        func step() -> Bool {
-            while let job = jobs.withLock({ $0.popLast() }) { job.runSynchronously(on: asUnownedTaskExecutor()) }
-            return hasReturned.withLock { $0 }
-        }
+    /// Sends one batch. The task's value says whether the producer took it.
+    private func sender(_ producer: PartitionProducer, id: UInt64) -> SteppedTask<Bool> {
+        SteppedTask { (try? await producer.send([1], id: id)) != nil }
     }
 
     @Test func roomForAWaitingSenderIsNotGivenToAnotherToo() async throws {
@@ -39,17 +18,17 @@ import Testing
                 completed.yield(id)
             }
             try await producer.send([1], id: 0)
-            let waiting = Sender(producer, id: 1)
-            #expect(!waiting.step())
+            let waiting = sender(producer, id: 1)
+            #expect(waiting.step() == nil)
             async let running: Void = producer.run()
             _ = await completions.next()
 
             // The waiting sender was resumed, but has not run yet.
-            let late = Sender(producer, id: 2)
-            #expect(!late.step())
-            #expect(waiting.step())
+            let late = sender(producer, id: 2)
+            #expect(late.step() == nil)
+            #expect(waiting.step() == true)
             #expect(await completions.next() == 1)
-            #expect(late.step())
+            #expect(late.step() == true)
             producer.finish()
             await running
             await client.close()

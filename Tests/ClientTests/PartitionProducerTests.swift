@@ -4,6 +4,7 @@ import Foundation
 import GRPCCore
 import StrataProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import StrataClient
@@ -95,48 +96,36 @@ import Testing
         }
     }
 
-    @Test func withoutALeaderBatchesExpire() async throws {
-        var options = ClientOptions.patient
-        options.requestTimeout = .milliseconds(300)
-        let client = try StrataClient(endpoints: ["127.0.0.1:1"], options: options)
-        let results = Results()
-        let producer = PartitionProducer(client, topic: "events", partition: 0) { results.add($0, $1) }
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask { await producer.run() }
-            try? await producer.send([1], id: 1)
-            producer.finish()
+    /// Sends three batches that can't succeed, and requires that each fails at its deadline.
+    private func failures(at addresses: [String]) async throws -> [ClientError] {
+        let (client, clock) = try StrataClient.onManualClock(addresses)
+        let (outcomes, completed) = AsyncStream<(Result<BatchReceipt, ClientError>, Duration)>.makeStream()
+        let producer = PartitionProducer(client, topic: "events", partition: 0) { _, result in
+            completed.yield((result, clock.elapsed))
         }
-        #expect(results.total == 1)
-        #expect(results.acknowledged == 0 && results.unknown == 0)
+        for id in 0..<3 as Range<UInt64> { try await producer.send([1], id: id) }
+        producer.finish()
+        try await Pending { await producer.run() }.result().get()
+        completed.finish()
         await client.close()
+        var errors: [ClientError] = []
+        for await (result, time) in outcomes {
+            #expect(time == .milliseconds(400))
+            if case .failure(let error) = result { errors.append(error) }
+        }
+        return errors
+    }
+
+    @Test func withoutALeaderBatchesExpire() async throws {
+        #expect(try await failures(at: [ClosedPort.address]).map(\.code) == [.unavailable, .unavailable, .unavailable])
     }
 
     /// The leader's reason, such as a nearly full disk, helps the user more than a plain timeout does.
     @Test func whatTheLeaderRefusedForIsSaid() async throws {
-        // A busy machine may need longer for a first answer.
-        var error: ClientError?
-        for seconds in [1, 10, 100] {
-            error = try await refusal(after: .seconds(seconds))
-            if error?.description.contains("as the test wants") == true { break }
-        }
-        #expect(error?.code == .unavailable && error?.description.contains("as the test wants") == true)
-    }
-
-    /// Returns the error of a batch that the leader refuses until `timeout` has passed.
-    private func refusal(after timeout: Duration) async throws -> ClientError? {
         try await FakeCluster.with(nodes: 1, script: { _ in .fail(.errorNotEnoughReplicas) }) { _, addresses in
-            var options = ClientOptions.patient
-            options.requestTimeout = timeout
-            // Prevent a retry: an attempt in flight at the deadline would have an unknown outcome.
-            options.retryPause = timeout * 2
-            let client = try StrataClient(endpoints: addresses, options: options)
-            let producer = PartitionProducer(client, topic: "events", partition: 0)
-            async let run: Void = producer.run()
-            let result = await producer.write([1], isNumbered: true, until: .now + timeout)
-            producer.finish()
-            await run
-            await client.close()
-            return #expect(throws: ClientError.self) { try result.get() }
+            let errors = try await failures(at: addresses)
+            #expect(errors.count == 3)
+            #expect(errors.allSatisfy { $0.code == .unavailable && $0.description.contains("as the test wants") })
         }
     }
 }

@@ -5,16 +5,14 @@ import GRPCCore
 import Records
 import StrataProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import StrataClient
 
 @Suite struct ProducerTests {
-    private func client(_ endpoints: [String], milliseconds: Int = 60_000) throws -> StrataClient {
-        var options = ClientOptions.patient
-        options.requestTimeout = .milliseconds(milliseconds)
-        options.attemptTimeout = .milliseconds(max(milliseconds / 3, 100))
-        return try StrataClient(endpoints: endpoints, options: options)
+    private func client(_ endpoints: [String]) throws -> StrataClient {
+        try StrataClient(endpoints: endpoints, options: .patient)
     }
 
     private static func value(_ number: Int) -> OutgoingRecord { OutgoingRecord(value: "\(number)") }
@@ -59,38 +57,63 @@ import Testing
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             let client = try client(addresses)
             try await client.withProducer { producer in
-                var pending: [PendingReceipt] = []
-                for number in 0..<5000 { pending.append(try await producer.enqueue(Self.value(number), to: "events")) }
+                cluster.state.withLock { $0.holdsBatches = true }
+                var pending = [try await producer.enqueue(Self.value(0), to: "events")]
+                try await waitUntil("the first batch arrives") { cluster.state.withLock { $0.streamedBatches } == 1 }
+                for number in 1..<5000 { pending.append(try await producer.enqueue(Self.value(number), to: "events")) }
+                cluster.state.withLock { $0.holdsBatches = false }
                 for (number, receipt) in pending.enumerated() {
                     #expect(try await receipt.receipt.offset == UInt64(number))
                 }
             }
             let stored = cluster.state.withLock { $0.batches }
             #expect(try Self.values(stored) == (0..<5000).map(String.init))
-            #expect(stored.count < 1000)
             let sequences = try stored.map { try RecordBatchView(validating: Array($0)).producer.baseSequence }
-            #expect(sequences.first == 0 && sequences == sequences.sorted())
+            #expect(sequences == [0, 1])
             await client.close()
         }
     }
 
-    /// Each sender waits for its own record. Concurrent records share a batch without any linger.
+    /// Each sender waits for its own record. Those that miss the batch under way share the next, without any linger.
     @Test func sendersThatWaitTogetherShareBatches() async throws {
-        let (senders, each) = (32, 20)
+        let senders = 32
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             let client = try client(addresses)
+            let enqueued = Counter()
+            cluster.state.withLock { $0.holdsBatches = true }
             try await client.withProducer { producer in
                 try await withThrowingDiscardingTaskGroup { group in
                     for sender in 0..<senders {
                         group.addTask {
-                            for _ in 0..<each { try await producer.send(Self.value(sender), to: "events") }
+                            let pending = try await producer.enqueue(Self.value(sender), to: "events")
+                            enqueued.add()
+                            _ = try await pending.receipt
                         }
                     }
+                    try await waitUntil("all senders wait") { enqueued.value == senders }
+                    cluster.state.withLock { $0.holdsBatches = false }
                 }
             }
             let stored = cluster.state.withLock { $0.batches }
-            #expect(try Self.values(stored).count == senders * each)
-            #expect(stored.count < senders * each / 4)
+            #expect(try Self.values(stored).count == senders)
+            #expect(stored.count <= 2)
+            await client.close()
+        }
+    }
+
+    @Test func aBatchLingersFromItsFirstRecord() async throws {
+        try await FakeCluster.with(nodes: 1) { cluster, addresses in
+            let (client, clock) = try StrataClient.onManualClock(addresses)
+            var options = ProducerOptions()
+            options.linger = .milliseconds(5)
+            try await client.withProducer(options) { producer in
+                _ = try await producer.enqueue(Self.value(0), to: "events")
+                clock.advance(to: .milliseconds(3))
+                let second = try await producer.enqueue(Self.value(1), to: "events")
+                let receipt = try await Pending { try await second.receipt }.end(at: .milliseconds(5), of: clock)
+                #expect(try receipt.get().offset == 1)
+            }
+            #expect(cluster.state.withLock { $0.batches.count } == 1)
             await client.close()
         }
     }
@@ -98,7 +121,7 @@ import Testing
     /// A batch with an unknown outcome may have used its sequence number, so later batches get a new producer id.
     @Test func anUnknownFateIsSaidAndEndsTheProducersID() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
-            let client = try client(addresses, milliseconds: 15_000)
+            let (client, _) = try StrataClient.onManualClock(addresses)
             try await client.withProducer { producer in
                 try await producer.send(Self.value(0), to: "events")
                 cluster.state.withLock { $0.forcedStep = .failAfterwards(.errorRequestTimedOut) }
@@ -145,22 +168,21 @@ import Testing
         }
     }
 
-    @Test func senderWaitsWhileTheBufferIsFull() async throws {
-        try await FakeCluster.with(nodes: 1, script: { _ in .hang }) { _, addresses in
-            let client = try client(addresses, milliseconds: 9000)
+    /// Two records fill the buffer while they linger. The third gets their room, or fails at its deadline.
+    @Test(arguments: [100, 1000])
+    func senderWaitsWhileTheBufferIsFull(lingerMilliseconds: Int) async throws {
+        try await FakeCluster.with(nodes: 1) { _, addresses in
+            let (client, clock) = try StrataClient.onManualClock(addresses)
             var options = ProducerOptions()
             options.bufferBytesMax = 1000
+            options.linger = .milliseconds(lingerMilliseconds)
+            let end = min(options.linger, .milliseconds(400))
             try await client.withProducer(options) { producer in
                 let record = OutgoingRecord(value: [UInt8](repeating: 1, count: 300))
-                var pending: [PendingReceipt] = []
-                for _ in 0..<2 { pending.append(try await producer.enqueue(record, to: "events")) }
-                let begun = ContinuousClock.now
-                // The third record gets space when the first two fail, or it times out.
-                let third = Task { try await producer.enqueue(record, to: "events").receipt }
-                // The second may have been queued behind the first and never sent. Then its outcome is known.
-                for receipt in pending { await #expect(throws: ClientError.self) { try await receipt.receipt } }
-                await #expect(throws: ClientError.self) { try await third.value }
-                #expect(ContinuousClock.now - begun > .seconds(6))
+                for _ in 0..<2 { _ = try await producer.enqueue(record, to: "events") }
+                let third = Pending { try await producer.enqueue(record, to: "events") }
+                try await waitUntil("the sender waits") { clock.wakeUps.contains(.milliseconds(400)) }
+                #expect(try await third.end(at: end, of: clock).code == (lingerMilliseconds > 400 ? .unavailable : nil))
             }
             await client.close()
         }

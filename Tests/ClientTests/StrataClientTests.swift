@@ -5,15 +5,14 @@ import GRPCCore
 import Records
 import StrataProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import StrataClient
 
 @Suite struct StrataClientTests {
-    private func client(_ endpoints: [String], seconds: Int = 60) throws -> StrataClient {
-        var options = ClientOptions.patient
-        options.requestTimeout = .seconds(seconds)
-        return try StrataClient(endpoints: endpoints, options: options)
+    private func client(_ endpoints: [String]) throws -> StrataClient {
+        try StrataClient(endpoints: endpoints, options: .patient)
     }
 
     /// A status as the server's front end makes it.
@@ -80,21 +79,6 @@ import Testing
             _ = try await client.produce(topic: "events", partition: 0, batch: [1])
             #expect(cluster.state.withLock { $0.calls } == 4)
             #expect(cluster.state.withLock { $0.batches.count } == 1)
-            await client.close()
-        }
-    }
-
-    @Test func retriesEndAtTheDeadline() async throws {
-        try await FakeCluster.with(nodes: 1, script: { _ in .fail(.errorNotEnoughReplicas) }) { _, addresses in
-            let client = try client(addresses, seconds: 1)
-            let begun = ContinuousClock.now
-            let error = await #expect(throws: ClientError.self) {
-                _ = try await client.produce(topic: "events", partition: 0, batch: [1])
-            }
-            // An attempt that is under way at the deadline may be carried out after it.
-            #expect(error?.code == .unavailable || error?.code == .unknown, "\(String(describing: error))")
-            // The client starts no attempt with less than 250 ms left.
-            #expect(ContinuousClock.now - begun >= .milliseconds(700))
             await client.close()
         }
     }
@@ -179,19 +163,11 @@ import Testing
     /// Nobody listens at the first address: nothing can have been written there, so the next one is asked.
     @Test func aDeadNodeIsLeftForTheNext() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
-            let client = try client(["127.0.0.1:1"] + addresses)
+            let client = try client([ClosedPort.address] + addresses)
             for number in 0..<4 as Range<UInt8> { try await client.put([number], [number]) }
             #expect(cluster.state.withLock { $0.values.count } == 4)
             await client.close()
         }
-    }
-
-    @Test func aChangeThatWasNeverSentHasAKnownOutcome() async throws {
-        let client = try client(["127.0.0.1:1"], seconds: 1)
-        await expect(.unavailable) { try await client.deleteTopic("events") }
-        await expect(.unavailable) { try await client.addPartitions(to: "events", count: 2) }
-        await expect(.unavailable) { try await client.deleteGroup("readers") }
-        await client.close()
     }
 
     @Test func creationsAreRetriedWhenThatIsHarmless() async throws {

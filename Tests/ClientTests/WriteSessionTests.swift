@@ -3,16 +3,14 @@
 import GRPCCore
 import StrataProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import StrataClient
 
 @Suite struct WriteSessionTests {
     private func client(_ endpoints: [String]) throws -> StrataClient {
-        var options = ClientOptions.patient
-        options.requestTimeout = .seconds(60)
-        options.attemptTimeout = .seconds(60)
-        return try StrataClient(endpoints: endpoints, options: options)
+        try StrataClient.onManualClock(endpoints).client
     }
 
     /// Increments `count` keys concurrently.
@@ -30,8 +28,12 @@ import Testing
     @Test(arguments: [1, 32, 100, 200])
     func firstWritesAtOnceOpenNoMoreSessionsThanTheyNeed(writes: Int) async throws {
         try await FakeCluster.with(nodes: 2) { cluster, addresses in
-            let client = try client(addresses)
-            await increment(writes, client, to: 1)
+            let (client, clock) = try StrataClient.onManualClock(addresses)
+            cluster.state.withLock { $0.holdsNewSessions = true }
+            async let written: Void = increment(writes, client, to: 1)
+            try await waitUntil("all writes wait for the first session") { clock.wakeUps.count == writes }
+            cluster.state.withLock { $0.holdsNewSessions = false }
+            await written
             let needed = UInt64((writes + WriteSessions.writesMax - 1) / WriteSessions.writesMax)
             #expect(cluster.state.withLock { $0.sessionsOpened } <= needed)
             await client.close()
@@ -53,18 +55,24 @@ import Testing
 
     @Test func aSessionThatIsBeingOpenedWhenTheClientClosesIsEndedToo() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
-            let client = try client(addresses)
-            // Connect first, so that the request to open a session is sent promptly.
-            _ = try await client.get([1])
+            let (client, clock) = try StrataClient.onManualClock(addresses)
             cluster.state.withLock { $0.holdsNewSessions = true }
-            let write = Task { try? await client.increment([1]) }
-            while !client.sessions.isOpening { await Task.yield() }
+            let write = Pending { try await client.increment([1]) }
+            try await waitUntil("the session is asked for") { clock.wakeUps.count == 1 }
+            let closing = Pending { await client.close() }
+            try await waitUntil("the client waits for the session") { clock.wakeUps.count == 2 }
             cluster.state.withLock { $0.holdsNewSessions = false }
-            await client.closeSessions(within: .seconds(20))
-            await client.close()
-            _ = await write.value
-            #expect(cluster.state.withLock { $0.sessions }.isEmpty)
+            try await closing.result().get()
+            #expect(try await write.result().code == .closed)
+            #expect(cluster.state.withLock { $0.sessions.isEmpty && $0.sessionsClosed == [1] })
         }
+    }
+
+    /// The timeout may fire before the waiter is registered. The wait must still end.
+    @Test func aWaitThatIsOverAtOnceEnds() {
+        let clock = ClientClock(LostTimerClock())
+        let sessions = WriteSessions(clock: clock)
+        #expect(SteppedTask { await sessions.wait(since: 0, until: clock.now) }.step() != nil)
     }
 
     @Test func anExpiredSessionIsRenewedOnceForAllWrites() async throws {

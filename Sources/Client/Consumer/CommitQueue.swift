@@ -8,7 +8,7 @@ internal import Synchronization
 final class CommitQueue: Sendable {
     private struct Item {
         let request: Strata_V1_CommitOffsetsRequest
-        let deadline: ContinuousClock.Instant
+        let deadline: ClientClock.Instant
         let answer: CheckedContinuation<Result<Strata_V1_CommitOffsetsResponse, any Error>, Never>
     }
 
@@ -27,17 +27,20 @@ final class CommitQueue: Sendable {
     /// would send its next commit alone, and all others would wait for that call.
     private static let linger = Duration.milliseconds(1)
 
+    private let clock: ClientClock
     /// By the server's address.
     private let lanes = Mutex<[String: Lane]>([:])
+
+    init(clock: ClientClock) { self.clock = clock }
 
     /// Sends a commit as part of a batch.
     /// - Throws: the error of the shared call.
     func commit(
         _ request: Strata_V1_CommitOffsetsRequest, to server: StrataClient.GroupsClient, at address: String,
-        options: CallOptions
+        within timeout: Duration, _ options: CallOptions
     ) async throws -> Strata_V1_CommitOffsetsResponse {
         let result = await withCheckedContinuation { continuation in
-            let item = Item(request: request, deadline: .now + (options.timeout ?? .zero), answer: continuation)
+            let item = Item(request: request, deadline: clock.now + timeout, answer: continuation)
             let begins = lanes.withLock { lanes in
                 lanes[address, default: Lane()].waiting.append(item)
                 guard lanes[address, default: Lane()].callsUnderWay < Self.callsMax else { return false }
@@ -52,14 +55,15 @@ final class CommitQueue: Sendable {
     /// Calls the server until the queue is empty.
     private func send(to server: StrataClient.GroupsClient, at address: String, _ options: CallOptions) async {
         while true {
-            if lanes.withLock({ $0[address]?.hasCompany == true }) { try? await Task.sleep(for: Self.linger) }
+            if lanes.withLock({ $0[address]?.hasCompany == true }) { try? await clock.sleep(for: Self.linger) }
             guard let items = next(address) else { return }
             var request = Strata_V1_CommitManyRequest()
             request.commits = items.map(\.request)
-            var options = options
-            options.timeout = max((items.map(\.deadline).min() ?? .now) - .now, .zero)
+            let timeout = max((items.map(\.deadline).min() ?? clock.now) - clock.now, .zero)
             do {
-                let response = try await server.commitMany(request, options: options)
+                let response = try await clock.throwingCall(within: timeout, options) { [request] in
+                    try await server.commitMany(request, options: $0)
+                }
                 guard response.commits.count == items.count else {
                     throw RPCError(code: .internalError, message: "the server has not answered every commit")
                 }

@@ -37,9 +37,10 @@ final class Membership: Sendable {
         self.topics = topics
         self.options = options
         id = [UInt64.random(in: 0...(.max)), UInt64.random(in: 0...(.max))].map { String($0, radix: 36) }.joined()
-        ownership = Ownership(recordsMax: options.recordsPerPartitionMax)
+        ownership = Ownership(recordsMax: options.recordsPerPartitionMax, clock: client.clock)
     }
 
+    private var clock: ClientClock { client.clock }
     private var epoch: Int32 { state.withLock { $0.epoch } }
     /// The time limit for one request: at most a third of the session, because heartbeats may wait for it.
     private var patience: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
@@ -76,7 +77,7 @@ final class Membership: Sendable {
     /// - Returns: how long to wait before the next.
     private func sendHeartbeat() async -> Duration {
         let request = heartbeat()
-        let answer: (response: Strata_V1_GroupHeartbeatResponse, sent: ContinuousClock.Instant)
+        let answer: (response: Strata_V1_GroupHeartbeatResponse, sent: ClientClock.Instant)
         do throws(ClientError) {
             answer = try await send(request)
         } catch {
@@ -86,7 +87,7 @@ final class Membership: Sendable {
         guard !answer.response.hasError else { return refused(answer.response.error) }
         // A response that arrives too late does not renew the session.
         let end = answer.sent + options.sessionTimeout * Self.safeShare
-        guard ContinuousClock.now < end else { return .zero }
+        guard clock.now < end else { return .zero }
         state.withLock { $0.epoch = answer.response.memberEpoch }
         let assigned = answer.response.assignment.flatMap { topic in
             topic.partitions.map { OwnedPartition(topic: topic.topic, topicID: topic.topicID, number: $0) }
@@ -124,12 +125,12 @@ final class Membership: Sendable {
 
     private func send(
         _ request: Strata_V1_GroupHeartbeatRequest
-    ) async throws(ClientError) -> (response: Strata_V1_GroupHeartbeatResponse, sent: ContinuousClock.Instant) {
+    ) async throws(ClientError) -> (response: Strata_V1_GroupHeartbeatResponse, sent: ClientClock.Instant) {
         let (client, group) = (client, group)
-        typealias Answer = (response: Strata_V1_GroupHeartbeatResponse, sent: ContinuousClock.Instant)
-        return try await client.retrying(first: client.coordinators.leader(group, 0), until: .now + patience) {
+        typealias Answer = (response: Strata_V1_GroupHeartbeatResponse, sent: ClientClock.Instant)
+        return try await client.retrying(first: client.coordinators.leader(group, 0), until: clock.now + patience) {
             (address, options) async -> Attempt<Answer> in
-            let sent = ContinuousClock.now
+            let sent = client.clock.now
             let result: Attempt<Strata_V1_GroupHeartbeatResponse> = await client.attempt(at: address) {
                 try await $0.heartbeat(request, options: options)
             } error: {
@@ -168,7 +169,7 @@ final class Membership: Sendable {
         var offsets: [OwnedPartition: UInt64] = [:]
         while true {
             do throws(ClientError) {
-                for offset in try await client.storedOffsets(of: group, until: .now + patience) {
+                for offset in try await client.storedOffsets(of: group, until: clock.now + patience) {
                     let partition = OwnedPartition(
                         topic: offset.topic, topicID: offset.topicID, number: offset.partition)
                     offsets[partition] = offset.offset
@@ -178,7 +179,7 @@ final class Membership: Sendable {
                 if Self.isFinal(error) { return ownership.fail(error) }
                 // Reading needs the offsets. Stop retrying once other members may have the partitions.
                 if ownership.isOver || Task.isCancelled { return }
-                try? await Task.sleep(for: Self.retryPause)
+                try? await clock.sleep(for: Self.retryPause)
             }
         }
         for partition in partitions {
@@ -220,7 +221,7 @@ final class Membership: Sendable {
             case .earliest, .offset: break
             }
             partitionID = position.partitionID
-            try? await Task.sleep(for: Self.retryPause)
+            try? await clock.sleep(for: Self.retryPause)
         }
     }
 
@@ -228,7 +229,7 @@ final class Membership: Sendable {
 
     private func commitRegularly() async {
         guard let interval = options.commitInterval else { return }
-        while (try? await Task.sleep(for: interval)) != nil, !ownership.isClosed {
+        while (try? await clock.sleep(for: interval)) != nil, !ownership.isClosed {
             // If this commit fails, the next one covers its offsets.
             try? await commit(includesCurrent: false)
         }
@@ -253,7 +254,7 @@ final class Membership: Sendable {
 
     private func send(_ offsets: [OwnedPartition: UInt64]) async throws(ClientError) {
         guard !offsets.isEmpty else { return }
-        let deadline = ContinuousClock.now + patience
+        let deadline = clock.now + patience
         while true {
             let epoch = epoch
             var request = Strata_V1_CommitOffsetsRequest()
@@ -274,8 +275,8 @@ final class Membership: Sendable {
                 return ownership.noteCommitted(offsets)
             } catch {
                 // A heartbeat in flight may bring the new epoch.
-                guard error.code == .sessionExpired, ContinuousClock.now + Self.retryPause < deadline,
-                    self.epoch != 0, !ownership.isOver, (try? await Task.sleep(for: Self.retryPause)) != nil,
+                guard error.code == .sessionExpired, clock.now + Self.retryPause < deadline,
+                    self.epoch != 0, !ownership.isOver, (try? await clock.sleep(for: Self.retryPause)) != nil,
                     self.epoch != epoch
                 else { throw error }
             }
@@ -292,7 +293,7 @@ final class Membership: Sendable {
         running.cancel()
         await running.value
         let isMember = epoch != 0 && !ownership.isOver
-        let deadline = ContinuousClock.now + Self.leavingTime
+        let deadline = clock.now + Self.leavingTime
         if isMember {
             if options.commitInterval != nil { try? await commit(includesCurrent: false) }
             ownership.loseAll()

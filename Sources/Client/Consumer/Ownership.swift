@@ -39,9 +39,9 @@ final class Ownership: Sendable {
         /// Partitions were lost while they had delivered but uncommitted records.
         var hasLostRecords = false
         /// The end of the session. Until then no other member reads these partitions.
-        var end: ContinuousClock.Instant?
+        var end: ClientClock.Instant?
         /// The deadline for releasing revoked partitions.
-        var revocationEnd: ContinuousClock.Instant?
+        var revocationEnd: ClientClock.Instant?
         var taker: CheckedContinuation<Void, Never>?
         var failure: ClientError?
         var isClosed = false
@@ -51,10 +51,14 @@ final class Ownership: Sendable {
     }
 
     private let recordsMax: Int
+    private let clock: ClientClock
     private let state = Mutex(State())
 
     /// - Parameter recordsMax: the most buffered records per partition.
-    init(recordsMax: Int) { self.recordsMax = max(recordsMax, 1) }
+    init(recordsMax: Int, clock: ClientClock) {
+        self.recordsMax = max(recordsMax, 1)
+        self.clock = clock
+    }
 
     // MARK: the reader
 
@@ -68,7 +72,7 @@ final class Ownership: Sendable {
     func next() async throws(ClientError) -> ConsumedRecord? {
         finishCurrent()
         while !Task.isCancelled {
-            switch state.withLock({ $0.next(at: .now, recordsMax) }) {
+            switch state.withLock({ $0.next(at: clock.now, recordsMax) }) {
             case .deliver(let record, let giver):
                 giver?.resume()
                 return record
@@ -79,7 +83,8 @@ final class Ownership: Sendable {
             await withTaskCancellationHandler {
                 await withCheckedContinuation { continuation in
                     let goesOn = state.withLock { state in
-                        if state.isClosed || state.failure != nil || Task.isCancelled || state.canDeliver(at: .now) {
+                        if state.isClosed || state.failure != nil || Task.isCancelled || state.canDeliver(at: clock.now)
+                        {
                             return true
                         }
                         state.taker = continuation
@@ -149,7 +154,7 @@ final class Ownership: Sendable {
     ///   - revocationEnd: the deadline for releasing the partitions that are no longer assigned.
     /// - Returns: the new partitions, which the caller must begin to fetch.
     func assign(
-        _ partitions: Set<OwnedPartition>, until end: ContinuousClock.Instant, revocationEnd: ContinuousClock.Instant
+        _ partitions: Set<OwnedPartition>, until end: ClientClock.Instant, revocationEnd: ClientClock.Instant
     ) -> [OwnedPartition] {
         let (new, idle, taker) = state.withLock { state in
             state.end = max(state.end ?? end, end)
@@ -182,7 +187,7 @@ final class Ownership: Sendable {
     }
 
     /// Whether the session or the revocation deadline has expired, so that other members may own the partitions.
-    var isOver: Bool { state.withLock { $0.isOver(at: .now) } }
+    var isOver: Bool { state.withLock { $0.isOver(at: clock.now) } }
 
     /// Whether the reader is done with any revoked partition.
     var hasRevoked: Bool {
@@ -224,7 +229,7 @@ final class Ownership: Sendable {
     /// The partitions being read; empty once the ownership has expired.
     var assigned: [OwnedPartition] {
         state.withLock { state in
-            state.isOver(at: .now) ? [] : state.slots.filter { !$0.value.isRevoked }.keys.sorted()
+            state.isOver(at: clock.now) ? [] : state.slots.filter { !$0.value.isRevoked }.keys.sorted()
         }
     }
 
@@ -259,9 +264,9 @@ final class Ownership: Sendable {
 
     /// Waits until the reader is done with a revoked partition, at most for `duration`.
     func waitForReader(_ duration: Duration) async {
-        let deadline = ContinuousClock.now + duration
+        let deadline = clock.now + duration
         let timer = Task {
-            guard (try? await Task.sleep(until: deadline, clock: .continuous)) != nil else { return }
+            guard (try? await clock.sleep(until: deadline)) != nil else { return }
             wakeWaiter()
         }
         defer { timer.cancel() }
@@ -269,7 +274,7 @@ final class Ownership: Sendable {
             await withCheckedContinuation { continuation in
                 let goesOn = state.withLock { state in
                     // The timer may have fired before this waiter is registered.
-                    let isOver = Task.isCancelled || ContinuousClock.now >= deadline
+                    let isOver = Task.isCancelled || clock.now >= deadline
                     if state.mustReport || state.isClosed || isOver { return true }
                     state.waiter = continuation
                     return false
@@ -312,7 +317,7 @@ extension Ownership.Slot {
 }
 
 extension Ownership.State {
-    fileprivate func isOver(at now: ContinuousClock.Instant) -> Bool {
+    fileprivate func isOver(at now: ClientClock.Instant) -> Bool {
         guard let end else { return false }
         return now >= min(end, revocationEnd ?? end)
     }
@@ -323,11 +328,11 @@ extension Ownership.State {
         slots[partition].flatMap { $0.isRevoked ? nil : $0.waiting }
     }
 
-    fileprivate func canDeliver(at now: ContinuousClock.Instant) -> Bool {
+    fileprivate func canDeliver(at now: ClientClock.Instant) -> Bool {
         !isOver(at: now) && slots.values.contains { !$0.isRevoked && $0.waiting > 0 }
     }
 
-    fileprivate mutating func next(at now: ContinuousClock.Instant, _ recordsMax: Int) -> Ownership.Step {
+    fileprivate mutating func next(at now: ClientClock.Instant, _ recordsMax: Int) -> Ownership.Step {
         if let failure { return .end(failure) }
         if isClosed { return .end(nil) }
         guard !isOver(at: now) else { return .wait }

@@ -104,7 +104,7 @@ extension StrataClient {
             if answered.count >= Int(response.coordinatorCount) { break }
             if next.isEmpty {
                 // A coordinator may have no leader yet. Without a pause, the rounds would flood the nodes.
-                try? await Task.sleep(for: options.retryPause)
+                try? await clock.sleep(for: options.retryPause)
                 next = try await members(until: deadline)
             }
         }
@@ -133,7 +133,7 @@ extension StrataClient {
     }
 
     func storedOffsets(
-        of group: String, until deadline: ContinuousClock.Instant
+        of group: String, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> [Strata_V1_GroupOffset] {
         var request = Strata_V1_FetchOffsetsRequest()
         request.group = group
@@ -192,7 +192,7 @@ extension StrataClient {
     /// - Parameter error: extracts the error from a response.
     /// - Throws: the coordinator's error.
     func askCoordinator<Response: Sendable>(
-        of group: String, until deadline: ContinuousClock.Instant? = nil,
+        of group: String, until deadline: ClientClock.Instant? = nil,
         _ call: @escaping @Sendable (GroupsClient, CallOptions) async throws -> Response,
         error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
     ) async throws(ClientError) -> Response {
@@ -210,12 +210,13 @@ extension StrataClient {
 
     /// Commits offsets of a member, together with those of other consumers of this client.
     func commit(
-        _ request: Strata_V1_CommitOffsetsRequest, until deadline: ContinuousClock.Instant
+        _ request: Strata_V1_CommitOffsetsRequest, until deadline: ClientClock.Instant
     ) async throws(ClientError) {
         let response = try await atCoordinator(of: request.group, until: deadline, isRepeatable: true) {
             (address, options) async -> Attempt<Strata_V1_CommitOffsetsResponse> in
             await self.attempt(at: address) { server in
-                try await self.commits.commit(request, to: server, at: address, options: options)
+                let timeout = self.attemptTime(until: deadline, isRepeatable: true)
+                return try await self.commits.commit(request, to: server, at: address, within: timeout, options)
             } error: {
                 $0.hasError ? $0.error : nil
             }
@@ -225,8 +226,8 @@ extension StrataClient {
 
     /// Runs attempts until one reaches the coordinator of a group.
     private func atCoordinator<Response: Sendable>(
-        of group: String, until deadline: ContinuousClock.Instant?, isRepeatable: Bool,
-        _ attempt: @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Response>
+        of group: String, until deadline: ClientClock.Instant?, isRepeatable: Bool,
+        _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Response>
     ) async throws(ClientError) -> Response {
         try await retrying(
             first: coordinators.leader(group, 0), until: deadline ?? newDeadline, isRepeatable: isRepeatable

@@ -19,9 +19,9 @@ public final class PartitionProducer: Sendable {
         var batch: Data
         /// The batch has a sequence number, so the cluster drops duplicates.
         var isNumbered: Bool
-        var deadline: ContinuousClock.Instant
+        var deadline: ClientClock.Instant
         /// The deadline of the attempt in flight.
-        var answerDue: ContinuousClock.Instant
+        var answerDue: ClientClock.Instant
         /// An earlier attempt may have been carried out.
         var isInDoubt = false
         /// Why the leader refused the last attempt.
@@ -54,22 +54,22 @@ public final class PartitionProducer: Sendable {
         var count: Int { queue.count + underWay.count }
         var isDone: Bool { isFinished && count == 0 }
 
-        mutating func begin(_ item: Item, answerWithin attempt: Duration) -> Item {
+        mutating func begin(_ item: Item, answerBy due: ClientClock.Instant) -> Item {
             var item = item
-            item.answerDue = item.isNumbered ? min(item.deadline, .now + attempt) : item.deadline
+            item.answerDue = item.isNumbered ? min(item.deadline, due) : item.deadline
             underWay[item.number] = item
             return item
         }
 
         /// Dequeues the batches for one write. Small batches share a write, whose fixed cost dominates.
-        mutating func beginNext(answerWithin attempt: Duration) -> [Item] {
+        mutating func beginNext(answerBy due: ClientClock.Instant) -> [Item] {
             var (count, bytes) = (0, 0)
             while count < queue.count, count == 0 || bytes + queue[count].batch.count <= PartitionProducer.writeBytesMax
             {
                 bytes += queue[count].batch.count
                 count += 1
             }
-            let items = queue.prefix(count).map { begin($0, answerWithin: attempt) }
+            let items = queue.prefix(count).map { begin($0, answerBy: due) }
             queue.removeFirst(count)
             return items
         }
@@ -134,7 +134,7 @@ public final class PartitionProducer: Sendable {
     /// Sends one record batch and waits for its outcome.
     /// - Parameter isNumbered: the batch carries a producer's id and a sequence.
     func write(
-        _ batch: [UInt8], isNumbered: Bool, until deadline: ContinuousClock.Instant
+        _ batch: [UInt8], isNumbered: Bool, until deadline: ClientClock.Instant
     ) async -> Result<BatchReceipt, ClientError> {
         await withCheckedContinuation { continuation in
             let item = Item(batch: Data(batch), isNumbered: isNumbered, deadline: deadline, answerDue: deadline) {
@@ -143,6 +143,10 @@ public final class PartitionProducer: Sendable {
             if !submit(item, isReserved: false) { item.fail(Self.finished) }
         }
     }
+
+    private var clock: ClientClock { client.clock }
+    /// When an attempt that begins now is given up, if its batch can be sent again.
+    private var attemptEnd: ClientClock.Instant { clock.now + client.options.attemptTimeout }
 
     private static let finished = ClientError(.closed, "the producer is finished; make another one")
 
@@ -160,7 +164,7 @@ public final class PartitionProducer: Sendable {
                 return (true, nil, item)
             }
             state.feeder = nil
-            return (true, feeder, state.begin(item, answerWithin: client.options.attemptTimeout))
+            return (true, feeder, state.begin(item, answerBy: attemptEnd))
         }
         feeder?.resume(returning: [item])
         return isTaken
@@ -211,7 +215,7 @@ public final class PartitionProducer: Sendable {
 
     /// Completes waiting batches whose time is up.
     private func expire() {
-        let now = ContinuousClock.now
+        let now = clock.now
         drop({ [topic, partition] item in
             let text =
                 item.refusal.map {
@@ -311,7 +315,7 @@ extension PartitionProducer {
     }
 
     private func messages(_ items: [Item]) -> [Strata_V1_ProduceRequest] {
-        let now = ContinuousClock.now
+        let now = clock.now
         return items.map { item in
             var message = Strata_V1_ProduceRequest()
             message.topic = topic
@@ -328,10 +332,10 @@ extension PartitionProducer {
     private func watch() async {
         let interval = min(client.options.attemptTimeout, client.options.requestTimeout) / 10
         while !Task.isCancelled {
-            let soon = ContinuousClock.now + interval
+            let soon = clock.now + interval
             let due = state.withLock { ($0.underWay.values.map(\.answerDue) + $0.queue.map(\.deadline)).min() } ?? soon
-            try? await Task.sleep(until: min(max(due, .now + .milliseconds(1)), soon), clock: .continuous)
-            let now = ContinuousClock.now
+            try? await clock.sleep(until: min(max(due, clock.now + .milliseconds(1)), soon))
+            let now = clock.now
             if state.withLock({ $0.underWay.values.contains { $0.answerDue <= now } }) { return }
             expire()
         }
@@ -343,7 +347,7 @@ extension PartitionProducer {
             await withCheckedContinuation { (continuation: CheckedContinuation<[Item], Never>) in
                 let items = state.withLock { state -> [Item]? in
                     if state.isStreamEnding || Task.isCancelled { return [] }
-                    if !state.queue.isEmpty { return state.beginNext(answerWithin: client.options.attemptTimeout) }
+                    if !state.queue.isEmpty { return state.beginNext(answerBy: attemptEnd) }
                     if state.isFinished { return [] }
                     state.feeder = continuation
                     return nil
@@ -410,8 +414,8 @@ extension PartitionProducer {
 
     /// Pauses after a failure. Ends early if a queued batch expires or the task is cancelled.
     private func pause() async {
-        let end = ContinuousClock.now + client.options.retryPause
+        let end = clock.now + client.options.retryPause
         let due = state.withLock { $0.queue.map(\.deadline).min() } ?? end
-        try? await Task.sleep(until: min(due, end), clock: .continuous)
+        try? await clock.sleep(until: min(due, end))
     }
 }

@@ -19,7 +19,7 @@ public final class Producer: Sendable {
     private struct Topic {
         var partitionCount: UInt32
         /// When the count was fetched. Partitions may have been added since.
-        var seenAt: ContinuousClock.Instant
+        var seenAt: ClientClock.Instant
         var chooser: PartitionChooser
         var lanes: [UInt32: ProducerLane] = [:]
     }
@@ -55,7 +55,7 @@ public final class Producer: Sendable {
     init(_ client: StrataClient, _ options: ProducerOptions) {
         self.client = client
         self.options = options
-        buffer = ProducerBuffer(limit: options.bufferBytesMax)
+        buffer = ProducerBuffer(limit: options.bufferBytesMax, clock: client.clock)
         identities = ProducerIdentities(client, isOff: !options.isIdempotent || options.acks != .quorum)
         (lanes, newLane) = AsyncStream.makeStream()
     }
@@ -149,7 +149,7 @@ public final class Producer: Sendable {
         state.withLock { state in
             let chooser = state.topics[topic]?.chooser ?? PartitionChooser(options.partitioner)
             let lanes = state.topics[topic]?.lanes ?? [:]
-            state.topics[topic] = Topic(partitionCount: count, seenAt: .now, chooser: chooser, lanes: lanes)
+            state.topics[topic] = Topic(partitionCount: count, seenAt: client.clock.now, chooser: chooser, lanes: lanes)
         }
     }
 
@@ -175,7 +175,7 @@ public final class Producer: Sendable {
 
     /// Finds or creates the record's lane, using only the cached partition count.
     private func way(_ topic: String, _ partition: UInt32?, _ record: OutgoingRecord, _ bytes: Int) -> Way {
-        let oldest = ContinuousClock.now - Self.partitionsAge
+        let oldest = client.clock.now - Self.partitionsAge
         return state.withLock { state in
             if state.isFinished { return .finished }
             guard let place = state.topics.index(forKey: topic), state.topics.values[place].seenAt > oldest else {

@@ -18,11 +18,13 @@ final class ProducerBuffer: Sendable {
     }
 
     private let limit: Int
+    private let clock: ClientClock
     private let state = Mutex(State())
 
     /// - Parameter limit: in bytes.
-    init(limit: Int) {
+    init(limit: Int, clock: ClientClock) {
         self.limit = limit
+        self.clock = clock
     }
 
     /// Acquires room, waiting at most for `patience`.
@@ -33,9 +35,9 @@ final class ProducerBuffer: Sendable {
             state.nextWaiter += 1
             return state.nextWaiter
         }
-        let deadline = ContinuousClock.now + patience
+        let deadline = clock.now + patience
         let timer = Task {
-            try await Task.sleep(until: deadline, clock: .continuous)
+            try await clock.sleep(until: deadline)
             leaveQueue(id)
         }
         defer { timer.cancel() }
@@ -48,7 +50,7 @@ final class ProducerBuffer: Sendable {
                         return true
                     }
                     // The timer may have fired before this waiter is registered.
-                    if ContinuousClock.now >= deadline { return false }
+                    if clock.now >= deadline { return false }
                     state.waiters.append(Waiter(id: id, bytes: bytes, continuation: continuation))
                     return nil
                 }

@@ -27,7 +27,7 @@ actor ProducerIdentities {
     /// - Parameter deadline: concurrent callers share the first caller's request and deadline.
     /// - Returns: nil when the cluster gives no ids: then batches can't be numbered.
     func identity(
-        insteadOf spent: Identity?, until deadline: ContinuousClock.Instant
+        insteadOf spent: Identity?, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> Identity? {
         if isOff { return nil }
         if let newest, newest != spent { return newest }
@@ -45,7 +45,7 @@ actor ProducerIdentities {
 extension StrataClient {
     /// Fetches a producer id. Returns nil if the server does not support ids.
     fileprivate func newProducerIdentity(
-        until deadline: ContinuousClock.Instant
+        until deadline: ClientClock.Instant
     ) async -> Result<ProducerIdentities.Identity?, ClientError> {
         do throws(ClientError) {
             return .success(
@@ -87,7 +87,7 @@ struct BatchNumbers {
 
     /// Gets an id if there is none or the current one is spent.
     mutating func prepare(
-        _ identities: ProducerIdentities, until deadline: ContinuousClock.Instant
+        _ identities: ProducerIdentities, until deadline: ClientClock.Instant
     ) async throws(ClientError) {
         guard identity == nil || isSpent else { return }
         let next = try await identities.identity(insteadOf: identity, until: deadline)

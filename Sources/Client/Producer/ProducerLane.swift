@@ -11,8 +11,8 @@ final class ProducerLane: Sendable {
         /// Bytes to give back to the buffer.
         var bufferedBytes = 0
         /// When the batch stops waiting for more records.
-        var lingerEnd: ContinuousClock.Instant
-        var deadline: ContinuousClock.Instant
+        var lingerEnd: ClientClock.Instant
+        var deadline: ClientClock.Instant
     }
 
     private struct State {
@@ -23,7 +23,7 @@ final class ProducerLane: Sendable {
 
     private enum Step {
         case send(OpenBatch)
-        case linger(until: ContinuousClock.Instant)
+        case linger(until: ClientClock.Instant)
         case wait
         case end
     }
@@ -33,6 +33,7 @@ final class ProducerLane: Sendable {
     /// The size at which a batch is full.
     private let batchBytes: Int
     private let requestTimeout: Duration
+    private let clock: ClientClock
     private let buffer: ProducerBuffer
     private let identities: ProducerIdentities
     private let pipeline: PartitionProducer
@@ -51,6 +52,7 @@ final class ProducerLane: Sendable {
         self.identities = identities
         batchBytes = min(options.batchBytes, client.options.batchBytesMax)
         requestTimeout = client.options.requestTimeout
+        clock = client.clock
         pipeline = PartitionProducer(client, topic: topic, partition: partition, acks: options.acks, batchesMax: 1)
         (signals, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
@@ -62,7 +64,7 @@ final class ProducerLane: Sendable {
             if state.isFinished { return (nil, false) }
             let isFull = state.batches.last.map { $0.records.byteCount + bytes > batchBytes } ?? true
             if isFull {
-                let now = ContinuousClock.now
+                let now = clock.now
                 state.batches.append(
                     OpenBatch(records: RecordBatch(), lingerEnd: now + options.linger, deadline: now + requestTimeout))
             }
@@ -98,7 +100,7 @@ final class ProducerLane: Sendable {
                 case .send(let batch): await deliver(batch, &numbers)
                 case .linger(let end):
                     group.addTask {
-                        try? await Task.sleep(until: end, clock: .continuous)
+                        try? await self.clock.sleep(until: end)
                         self.signal.yield()
                     }
                     _ = await signals.next()
@@ -126,7 +128,7 @@ final class ProducerLane: Sendable {
     private func nextStep() -> Step {
         state.withLock { state in
             guard let first = state.batches.first else { return state.isFinished ? .end : .wait }
-            let isReady = state.batches.count > 1 || state.isFinished || first.lingerEnd <= .now
+            let isReady = state.batches.count > 1 || state.isFinished || first.lingerEnd <= clock.now
             return isReady ? .send(state.batches.removeFirst()) : .linger(until: first.lingerEnd)
         }
     }

@@ -145,7 +145,7 @@ struct ReadPlan: Sendable {
                     group.addTask { await read(partition, from: start, into: feed) }
                 }
                 guard starts == nil, options.follows else { return }
-                while !feed.isOver, (try? await Task.sleep(for: Self.discoveryInterval)) != nil {
+                while !feed.isOver, (try? await client.clock.sleep(for: Self.discoveryInterval)) != nil {
                     // Ignore errors: the fetching tasks report an unavailable cluster.
                     guard let now = try? await partitionCount(), now > count else { continue }
                     for partition in count..<now {

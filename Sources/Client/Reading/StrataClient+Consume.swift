@@ -152,7 +152,7 @@ extension StrataClient {
                 // The error of the broken stream is more informative than "unavailable".
                 throw error.code == .unavailable ? earlier ?? error : error
             }
-            let begun = ContinuousClock.now
+            let begun = clock.now
             let failure: ClientError
             position.beginStream()
             do {
@@ -167,12 +167,12 @@ extension StrataClient {
                 failure = try readFailure(error, topic, partition, address)
             }
             isNearby = options.allowsFollowers && position.hasDelivered
-            if position.hasDelivered || ContinuousClock.now - begun > self.options.attemptTimeout {
+            if position.hasDelivered || clock.now - begun > self.options.attemptTimeout {
                 deadline = newDeadline
             }
-            guard ContinuousClock.now + self.options.retryPause < deadline else { throw failure }
+            guard clock.now + self.options.retryPause < deadline else { throw failure }
             earlier = failure
-            try await Task.sleep(for: self.options.retryPause)
+            try await clock.sleep(for: self.options.retryPause)
         }
     }
 
