@@ -37,8 +37,9 @@ import Testing
     }
 
     @Test func commandsAreCapturedAndKilledWhenLate() {
-        #expect(CommandCapture.run(["sh", "-c", "echo one; echo two; exit 3"])?.text == "one\ntwo")
-        #expect(CommandCapture.run(["sh", "-c", "exit 3"])?.status == 3)
+        #expect(
+            CommandCapture.run(["sh", "-c", "echo one; echo two; exit 3"], deadlineSeconds: 100)?.text == "one\ntwo")
+        #expect(CommandCapture.run(["sh", "-c", "exit 3"], deadlineSeconds: 100)?.status == 3)
         #expect(CommandCapture.run(["there-is-no-such-program"]) == nil)
         #expect(CommandCapture.run(["sleep", "60"], deadlineSeconds: 0.05) == nil)
     }

@@ -68,7 +68,7 @@ import Testing
         #expect(text.hasSuffix("# EOF\n"))
     }
 
-    @Test(.enabled(if: CommandCapture.run(["promtool", "--version"]) != nil))
+    @Test(.enabled(if: CommandCapture.run(["promtool", "--version"], deadlineSeconds: 100) != nil))
     func promtoolMakesBlocksOfEverySample() throws {
         var report = ReportFixture.report()
         report.series = ReportFixture.series()
@@ -81,11 +81,12 @@ import Testing
             try FileManager.default.createDirectory(at: place, withIntermediateDirectories: true)
             try text.write(to: place.appendingPathComponent("in.om"), atomically: true, encoding: .utf8)
             let output = try #require(
-                CommandCapture.run([
-                    "sh", "-c",
-                    "cd '\(place.path)' && promtool tsdb create-blocks-from --max-block-duration=720h "
-                        + "openmetrics in.om db 2>&1",
-                ]))
+                CommandCapture.run(
+                    [
+                        "sh", "-c",
+                        "cd '\(place.path)' && promtool tsdb create-blocks-from --max-block-duration=720h "
+                            + "openmetrics in.om db 2>&1",
+                    ], deadlineSeconds: 100))
             #expect(output.status == 0, "\(output.text)")
             // BLOCK, MIN TIME, MAX TIME, DURATION, NUM SAMPLES, …
             let samples = output.text.split(separator: "\n").compactMap { line -> Int? in

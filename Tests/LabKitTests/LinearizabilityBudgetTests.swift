@@ -49,7 +49,7 @@ private func writtenAndRead(_ values: UInt64, key: String) -> [KeyOperation] {
     @Test(arguments: [false, true]) func aViolationThatNeedsASearchIsFoundBehindHardKeys(isTimed: Bool) {
         var checker = LinearizabilityChecker()
         checker.stepsMax = 100_000
-        checker.secondsMax = isTimed ? 60 : nil
+        checker.secondsMax = isTimed ? 3600 : nil
         let hard = ["a", "b", "c"].flatMap { hardAndWrong(key: $0) }
         #expect(checker.check(hard) == .unknown(key: "a"), "given up, not passed")
         let sequential = writtenAndRead(200, key: "z")

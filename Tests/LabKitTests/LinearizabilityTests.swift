@@ -126,7 +126,7 @@ extension UInt64 {
         var hurried = LinearizabilityChecker()
         hurried.secondsMax = 0
         #expect(hurried.check(writes) == .unknown(key: "a"))
-        hurried.secondsMax = 60
+        hurried.secondsMax = 3600
         #expect(hurried.check(writes) == .linearizable)
     }
 

@@ -1,5 +1,4 @@
 // Noise is other activity on the machine during a run. Heavy noise makes the run invalid.
-import Base
 import Testing
 
 @testable import LabKit
@@ -44,12 +43,10 @@ import Testing
     /// The load of other programs during the test is unknown, so this only checks that the values are plausible.
     @Test func realCountersAreRead() {
         var log = NoiseLog()
-        let end = MonotonicClock.now() + 600_000_000
-        while MonotonicClock.now() < end {}
-        log.mark("work", processes: [])
+        log.mark("work", processes: [], at: log.readAt + 500_000_000)
         #expect(log.intervals.count == 2)
         #expect(log.intervals.allSatisfy { $0.canarySeconds > 0 && $0.otherLoad <= 1 })
-        log.mark("too short to say anything", processes: [])
+        log.mark("too short to say anything", processes: [], at: log.readAt + 499_000_000)
         #expect(log.intervals.count == 2)
     }
 }

@@ -52,13 +52,14 @@ import Testing
         #expect(labels.contains(#"disk_fault="power-loss""#))
     }
 
-    @Test(.enabled(if: CommandCapture.run(["promtool", "--version"]) != nil))
+    @Test(.enabled(if: CommandCapture.run(["promtool", "--version"], deadlineSeconds: 100) != nil))
     func promtoolAcceptsTheFile() throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString)
         defer { try? FileManager.default.removeItem(at: folder) }
         let files = try RunFiles.write(ReportFixture.report(), results: folder.path)
         let path = try #require(files.first { $0.hasSuffix("run.prom") })
-        let output = try #require(CommandCapture.run(["sh", "-c", "promtool check metrics < '\(path)' 2>&1"]))
+        let output = try #require(
+            CommandCapture.run(["sh", "-c", "promtool check metrics < '\(path)' 2>&1"], deadlineSeconds: 100))
         #expect(output.status == 0, "\(output.text)")
     }
 

@@ -81,7 +81,7 @@ public struct NoiseLog: Sendable {
     var intervals: [Interval] = []
     private var counters: MachineCounters
     private var ownSeconds: Double
-    private var readAt: UInt64
+    private(set) var readAt: UInt64
     private var sink: UInt64 = 1
 
     /// Starts recording noise.
@@ -95,7 +95,10 @@ public struct NoiseLog: Sendable {
 
     /// Records the end of a measurement. The call takes a few milliseconds.
     public mutating func mark(_ name: String, processes: [Int32]) {
-        let now = MonotonicClock.now()
+        mark(name, processes: processes, at: MonotonicClock.now())
+    }
+
+    mutating func mark(_ name: String, processes: [Int32], at now: UInt64) {
         let seconds = MonotonicClock.seconds(from: readAt, to: now)
         guard seconds >= Self.secondsMin else { return }
         let (new, own) = (MachineCounters.read(), Self.userSeconds(of: processes))
