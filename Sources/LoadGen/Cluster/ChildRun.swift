@@ -17,12 +17,14 @@ package enum ChildRun {
     /// - Returns: the child's output.
     /// - Throws: `interrupted`; `cluster` if the child can't start; `failed` if it fails or exceeds the time limit.
     package static func run(
-        _ executable: String, _ arguments: [String], log: String, watch: (pid_t) -> Void = { _ in }
+        _ executable: String, _ arguments: [String], log: String, secondsMax: Double = secondsMax,
+        watch: (pid_t) -> Void = { _ in }
     ) throws(LoadGenError) -> String {
         try together(executable, [(arguments, log)], secondsMax: secondsMax, watch: watch)[0]
     }
 
-    /// As ``run(_:_:log:watch:)``, for several command lines at the same time. The first that fails ends them all.
+    /// As ``run(_:_:log:secondsMax:watch:)``, for several command lines at the same time.
+    /// The first that fails ends them all.
     /// - Parameters:
     ///   - secondsMax: the time limit for all children together.
     ///   - accepted: exit codes that are no failure.

@@ -16,6 +16,8 @@ package struct RunningCluster: Sendable {
 
     /// The members that answered.
     package let members: [Member]
+    /// RESP addresses that replace the advertised ones, unless there are none.
+    private let namedRESP: [SocketAddress]
 
     /// Timeout for querying one listener or member.
     private static let askSeconds = 1.5
@@ -23,8 +25,11 @@ package struct RunningCluster: Sendable {
     private static let mixed = "mixed"
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
-    /// - Parameter endpoints: of gRPC, HTTP or RESP listeners of any members.
-    package init(endpoints: [String]) throws(LoadGenError) {
+    /// - Parameters:
+    ///   - endpoints: of gRPC, HTTP or RESP listeners of any members.
+    ///   - resp: where all keys go; if empty, they go where the members say.
+    package init(endpoints: [String], resp: [SocketAddress]) throws(LoadGenError) {
+        namedRESP = resp
         var problems: [String] = []
         for endpoint in endpoints {
             let address = try SocketAddress(parsing: endpoint)
@@ -106,11 +111,13 @@ package struct RunningCluster: Sendable {
     }
 
     package var grpcEndpoints: [String] { members.map(\.grpc) }
-    package var respEndpoints: [SocketAddress] { members.compactMap(\.resp) }
+    package var respEndpoints: [SocketAddress] { namedRESP.isEmpty ? members.compactMap(\.resp) : namedRESP }
 
     /// The RESP address of the current key-value leader; nil if there is no leader or it has no RESP listener.
+    /// Also nil if the user named the addresses, because it is unknown which member is behind each.
     package func keyLeader() throws(LoadGenError) -> SocketAddress? {
-        try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }?.resp
+        guard namedRESP.isEmpty else { return nil }
+        return try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }?.resp
     }
 
     /// The values of the members' options.

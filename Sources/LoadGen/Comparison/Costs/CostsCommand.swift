@@ -67,6 +67,9 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
     @Option(help: "A release build of LoadGen with Server beside it (default: this one).")
     var loadgen: String?
 
+    @Option(help: "Deprecated: a release build of Server (default: the one beside --loadgen).")
+    var server: String?
+
     @Option(help: "Where the data goes.")
     package var folder = ".bench-data"
 
@@ -93,6 +96,9 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
         try check("rate", rate, 1...1_000_000_000)
         try check("keys", keys, 1000...1_000_000_000)
         guard (0.01...1440).contains(minutes) else { throw .usage("--minutes must be between 0.01 and 1440") }
+        if let server, !FileManager.default.isExecutableFile(atPath: server) {
+            throw .usage("there is no program at \(server); --server needs the path of Server")
+        }
         if let loadgen { try BlockOptions.check(loadgen: loadgen) }
     }
 

@@ -43,6 +43,15 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @Option(help: "Another build of RocksDB's db_bench (default: the one on the PATH).")
     var dbBench: String?
 
+    @Option(help: "Deprecated, use --rows: only these groups of storage, separated by commas.")
+    var groups: String?
+
+    @Option(help: "Deprecated, use --rows: only groups of storage that measure one of these verbs.")
+    var verbs: String?
+
+    @Option(help: "Seconds after which a process of storage is stopped (default: 300).")
+    var timeout: Int?
+
     package init() {}
 
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
@@ -62,7 +71,28 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     var storageSize: StorageGroup.Size {
         StorageGroup.Size(
-            keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize)
+            keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize,
+            secondsMax: timeout.map { Double($0) })
+    }
+
+    /// The groups that `--groups` and `--verbs` select. `--groups` also knows names without their prefix `log-`.
+    func storageGroups() throws(LoadGenError) -> [StorageGroup] {
+        var chosen = StorageGroup.all
+        if let groups {
+            chosen = []
+            for name in groups.split(separator: ",") {
+                let known = StorageGroup.all
+                guard let group = known.first(where: { $0.name == name || $0.name == "log-\(name)" }) else {
+                    throw .usage("there is no group '\(name)'; there are \(known.map(\.name).joined(separator: ", "))")
+                }
+                if !chosen.contains(where: { $0.name == group.name }) { chosen.append(group) }
+            }
+        }
+        if let wanted = verbs?.split(separator: ",").map(String.init) {
+            chosen = chosen.filter { $0.counted.contains(where: wanted.contains) }
+        }
+        guard !chosen.isEmpty else { throw .usage("--groups and --verbs leave nothing to measure; leave one out") }
+        return chosen
     }
 
     /// Validates the options.
@@ -75,6 +105,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         try check("num", num, 1000...StoragePlan.operationsMax / 8)
         try check("sync-writes", syncWrites, 1...StoragePlan.operationsMax)
         try check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax)
+        try check("timeout", timeout, 1...86_400)
         if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }
         if let dbBench, !FileManager.default.isExecutableFile(atPath: dbBench) {
             throw .usage("there is no program at \(dbBench); --db-bench needs the path of RocksDB's db_bench")

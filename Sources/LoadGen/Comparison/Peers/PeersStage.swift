@@ -20,7 +20,8 @@ enum PeersStage {
         var paths: [PeerProgram: String] = [:]
         for program in PeerProgram.allCases { paths[program] = program.path }
         if let dbBench = command.dbBench { paths[.rocksdb] = dbBench }
-        let pairs = try command.options.choose(among: pairs(command, paths, loadgen: loadgen)) { $0.work.name }
+        let all = try Self.pairs(command, paths, loadgen: loadgen)
+        let pairs = try command.options.choose(among: all) { $0.work.name }
         let programs = PeerProgram.allCases.filter { program in pairs.contains { $0.program == program } }
         try PeerProgram.check(programs, paths)
         if command.options.loadgen == nil { try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false) }
@@ -37,7 +38,10 @@ enum PeersStage {
         return try ComparisonStage.finish(result, results: command.options.results)
     }
 
-    private static func pairs(_ command: PeersCommand, _ paths: [PeerProgram: String], loadgen: String) -> [Pair] {
+    private static func pairs(
+        _ command: PeersCommand, _ paths: [PeerProgram: String], loadgen: String
+    ) throws(LoadGenError) -> [Pair] {
+        let groups = try command.storageGroups()
         let server = EmbeddedCluster.serverPath(beside: loadgen)
         func servers(_ pairs: [ServerPair], seconds: Double) -> [Pair] {
             let load = PeerLoad(warmupSeconds: 0.5, windowSeconds: seconds)
@@ -53,7 +57,7 @@ enum PeersStage {
         let keys = { servers(ServerPair.keyValue, seconds: command.keyValueSeconds) }
         let logs = { servers(ServerPair.log, seconds: command.size.serverSeconds) }
         let storage = {
-            StorageGroup.all.map { group in
+            groups.map { group in
                 Pair(
                     program: .rocksdb,
                     work: group.work(command.storageSize, dbBench: paths[.rocksdb] ?? "", loadgen: loadgen))

@@ -52,6 +52,8 @@ struct StorageGroup: Sendable {
         var keys: Int
         var syncedWrites: Int
         var cacheBytes: Int
+        /// The time limit of each process; nil for the usual one.
+        var secondsMax: Double?
     }
 
     private var isTimed: Bool { times > 1 }
@@ -75,7 +77,7 @@ struct StorageGroup: Sendable {
             var costs = ChildCosts()
             let output = try ChildRun.run(
                 side == 0 ? dbBench : loadgen, arguments(size, isStrata: side == 1, folder: folder, seed: seed),
-                log: folder + ".log"
+                log: folder + ".log", secondsMax: size.secondsMax ?? ChildRun.secondsMax
             ) { costs.sample($0) }
             let rates = Dictionary(Measurement.rates(in: output).map { ($0.name, $0.rate) }) { $1 }
             var figures = counted.map { rates[$0] ?? 0 }

@@ -11,6 +11,9 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "Use this running cluster instead of starting one: any address of any node, host:port,…")
     package var endpoints: String?
 
+    @Option(help: "Deprecated: with --endpoints, send keys to these RESP addresses instead of the advertised ones.")
+    var respEndpoints: String?
+
     /// For the self-test: the address of a server that only knows SET and GET.
     @Option(help: .hidden)
     var scriptedServer: String?
@@ -197,6 +200,9 @@ package struct LabOptions: ParsableArguments {
         guard plan.writeSeconds >= 0.1, plan.writeSeconds <= 3600 else {
             throw LoadGenError.usage("--duration must be between 0.1 and 3600 seconds")
         }
+        if endpoints == nil, respEndpoints != nil {
+            throw .usage("--resp-endpoints needs --endpoints, which alone is enough and takes a RESP address too")
+        }
         if endpoints != nil, nodes != nil {
             throw LoadGenError.usage("--nodes starts a cluster and --endpoints uses one: give one of them")
         }
@@ -246,7 +252,12 @@ package struct LabOptions: ParsableArguments {
         guard let endpoints else { return nil }
         let addresses = endpoints.split(separator: ",").map(String.init)
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
+        var resp: [SocketAddress] = []
+        for text in (respEndpoints ?? "").split(separator: ",") {
+            resp.append(try SocketAddress(parsing: String(text)))
+        }
+        guard respEndpoints == nil || !resp.isEmpty else { throw .usage("--resp-endpoints needs at least one address") }
         ClusterAccess.current = try ClusterAccess(arguments: access.arguments)
-        return .running(try RunningCluster(endpoints: addresses))
+        return .running(try RunningCluster(endpoints: addresses, resp: resp))
     }
 }
