@@ -392,6 +392,13 @@ let package = Package(
                 "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
                 "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", arguments,
             ] + grpc),
+        .testTarget(
+            name: "InterfaceTests",
+            dependencies: [
+                "Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport",
+                .product(name: "SwiftProtobuf", package: "swift-protobuf"),
+            ],
+            path: "Tests/InterfaceTests", exclude: ["full-run.json"], swiftSettings: settings),
         tests(
             "ClusterProcessTests",
             ["Base", "Server", "LoadGen", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),

@@ -1,0 +1,59 @@
+// The metrics in LoadGen's result files and of a run under way. The values come from full-run.json, a made-up run
+// with every optional part, or from tiny runs; only names count.
+import Foundation
+import LabKit
+import TestSupport
+
+enum LoadGenMetrics {
+    static func lines() throws -> Set<String> {
+        let folder = try TemporaryFolder()
+        let run = "\(folder.path)/Results/runs/full"
+        try FileManager.default.createDirectory(atPath: run, withIntermediateDirectories: true)
+        try FileManager.default.copyItem(
+            atPath: InterfaceList.root + "/Tests/InterfaceTests/full-run.json", toPath: run + "/run.json")
+        let sides = Array(repeating: "full", count: 10).joined(separator: ",")
+        for line in [
+            "report", "compare runs \(sides) \(sides)",
+            "storage mixed --num=1000 --duration=0.3 --memory-budget=268435456 --db=store --debug-ok",
+            "costs memory --loadgen \(try StandInBuild.make(in: folder))",
+        ] {
+            try Program.output(of: Program.loadGen, line.components(separatedBy: " "), in: folder)
+        }
+        var exposition = Exposition()
+        for path in try FileManager.default.subpathsOfDirectory(atPath: folder.path) {
+            guard path.hasSuffix(".prom") || path.hasSuffix(".om") else { continue }
+            exposition.read(try String(contentsOfFile: "\(folder.path)/\(path)", encoding: .utf8))
+        }
+        exposition.read(try live(JSONReport.decode(String(contentsOfFile: run + "/run.json", encoding: .utf8))))
+        withExtendedLifetime(folder) {}
+        return exposition.lines
+    }
+
+    private static func live(_ report: RunReport) -> String {
+        var metrics = LiveMetrics()
+        metrics.identity = report.identity
+        metrics.begin("kv_write", loop: .open)
+        metrics.set("node1", processors: 1, residentBytes: 1)
+        return metrics.text
+    }
+}
+
+/// Stands in for the build that `LoadGen costs memory` measures, whose real figures take minutes.
+enum StandInBuild {
+    /// - Returns: the path of a `LoadGen` that appends its arguments to `LoadGen.calls` and reports little memory.
+    static func make(in folder: TemporaryFolder) throws -> String {
+        for name in ["LoadGen", "Server"] {
+            try folder.writeScript(name, #"echo "$*" >>"$0.calls"; echo 'peak memory 2 MiB, steady memory 1 MiB'"#)
+        }
+        return folder.path + "/LoadGen"
+    }
+}
+
+extension TemporaryFolder {
+    /// Writes an executable shell script. A child writes it: a descriptor of this process could leak into a program
+    /// that another test starts, and Linux refuses to run a file that is open for writing.
+    func writeScript(_ name: String, _ body: String) throws {
+        try Program.output(
+            of: "/bin/bash", ["-c", #"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#, name, body], in: self)
+    }
+}
