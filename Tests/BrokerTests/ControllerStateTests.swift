@@ -151,6 +151,19 @@ import Testing
         #expect(Set(placed.partitions.compactMap(\.replicas.first)).count == 4, "each leads one")
     }
 
+    @Test func aTopicOfAnOlderVersionKeepsItsRecordsUntilItGetsARetention() throws {
+        var fed = Fed(["a", "b", "c"], level: 1)
+        #expect(fed.error(.createTopic(name: "old", partitions: 1)) == nil)
+        let id = try #require(fed.state.record(named: "old")).id
+        fed.apply(.featureLevel(2))
+        #expect(fed.error(.topics(.change(id: id, replicationFactor: 2, settings: []))) == nil)
+        let placed = try #require(fed.state.record(named: "old"))
+        #expect(placed.settings == TopicSettings() && placed.settingsInForce.retentionMilliseconds == nil)
+        let hour = TopicSettings.Change(.retentionMilliseconds, 3_600_000)
+        #expect(fed.error(.topics(.change(id: id, replicationFactor: 0, settings: [hour]))) == nil)
+        #expect(fed.state.record(named: "old")?.settingsInForce.retentionMilliseconds == 3_600_000)
+    }
+
     @Test func settingsAreCheckedByName() throws {
         typealias Change = TopicSettings.Change
         var settings = TopicSettings()

@@ -30,9 +30,10 @@ import Testing
         var recordBytes = 1_000
         var world: SimulatedWorld { cluster.world }
 
-        init(seed: UInt64, settings: [String: String]) throws {
+        init(seed: UInt64, settings: [String: String], featureLevel: UInt32 = FeatureLevel.supported) throws {
             self.seed = seed
-            cluster = try SimulatedCluster(seed: seed, snapshots: SnapshotSimulationTests.settings)
+            cluster = try SimulatedCluster(
+                seed: seed, snapshots: SnapshotSimulationTests.settings, featureLevel: featureLevel)
             let isLed = cluster.world.run(for: 10 * second, until: { [cluster] in cluster.leader != nil })
             #expect(isLed, "seed \(seed): no leader")
             var topic = NewTopic(name: TopicOracle.topic, partitions: 1)
@@ -130,6 +131,19 @@ import Testing
             }
             #expect(text.contains("begin at \(start) "))
         }
+    }
+
+    /// There was no retention before feature level 2, so an upgrade must not begin to remove such a topic's records.
+    @Test(arguments: [1, FeatureLevel.supported])
+    func onlyANewTopicLosesItsRecordsAfterAWeek(level: UInt32) throws {
+        let run = try Run(seed: 1, settings: [:], featureLevel: level)
+        run.produce(for: 2 * Self.second)
+        let end = UInt64(run.answers.acknowledged.withLock { $0.count })
+        try #require(end > 0)
+        run.cluster.skippedMilliseconds = 8 * 24 * 3_600_000
+        run.world.run(for: 20 * Self.second)
+        let start = level < FeatureLevel.topicPlacement ? 0 : end
+        #expect(run.ranges == [start...end, start...end, start...end])
     }
 
     @Test(arguments: 0..<6 as Range<UInt64>)

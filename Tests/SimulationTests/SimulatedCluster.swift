@@ -133,6 +133,7 @@ final class SimulatedNode: HostEnvironment {
         options.engine = cluster.engine
         options.rack = rack
         options.settings.raft.leaseReads = cluster.leaseReads
+        options.settings.featureLevel = cluster.featureLevel
         if let snapshots = cluster.snapshots { options.settings.snapshots = snapshots }
         options.expectsRegistry = hasRun
         clock.now.store(cluster.world.now, ordering: .relaxed)
@@ -143,9 +144,9 @@ final class SimulatedNode: HostEnvironment {
         node?.host.departed = { [unowned self] in hasDeparted = true }
         // Exchange feature levels, as the handshakes in both directions would.
         for other in cluster.nodes where other !== self {
-            let (own, others) = (member.id, other.member.id)
-            node?.host.noteSupport(of: others, level: FeatureLevel.supported)
-            other.post(.run { $0.noteSupport(of: own, level: FeatureLevel.supported) }, lane: .control)
+            let (own, others, level) = (member.id, other.member.id, cluster.featureLevel)
+            node?.host.noteSupport(of: others, level: level)
+            other.post(.run { $0.noteSupport(of: own, level: level) }, lane: .control)
         }
         scheduleTurn(after: 0)
     }
@@ -219,7 +220,8 @@ final class SimulatedNode: HostEnvironment {
         if cluster.world.now >= nextPoll {
             nextPoll = cluster.world.now + Self.pollInterval
             node.consumerGroups.poll()
-            node.broker.maintainLogs(now: cluster.world.now, time: Int64(cluster.world.now / 1_000_000))
+            let time = Int64(cluster.world.now / 1_000_000) + cluster.skippedMilliseconds
+            node.broker.maintainLogs(now: cluster.world.now, time: time)
             for work in executor.takeAll() { work() }
         }
         let isIdle = due > cluster.world.now && inbox.prepareToSleep()
@@ -368,9 +370,18 @@ final class SimulatedCluster {
     var isolated: [NodeID] = []
     private(set) var bytesSent = 0
 
-    let leaseReads: Bool
+    /// How far the date, by which records age, is ahead of the simulated time.
+    var skippedMilliseconds: Int64 = 0
 
-    init(seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil) throws {
+    let leaseReads: Bool
+    /// The highest level that the nodes support.
+    let featureLevel: UInt32
+
+    init(
+        seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
+        featureLevel: UInt32 = FeatureLevel.supported
+    ) throws {
+        self.featureLevel = featureLevel
         self.leaseReads = leaseReads
         self.snapshots = snapshots
         world = SimulatedWorld(seed: seed)

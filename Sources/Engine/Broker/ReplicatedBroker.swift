@@ -239,7 +239,7 @@ public final class ReplicatedBroker: BrokerService {
         let topics = topics.records.map { record in
             TopicDescription(
                 name: record.name, id: record.id, replicationFactor: record.replicationFactor,
-                settings: record.settings,
+                settings: record.settingsInForce,
                 partitions: (0..<record.partitionCount).map { describe($0, of: record) })
         }
         return ClusterDescription(

@@ -68,8 +68,8 @@ public final class Retention: Sendable {
             }
             var times = known[partition.group] ?? KnownTimes()
             let segments = partition.log.extents
-            removeRecords(of: partition, segments, topic.settings, &times, time: time)
-            closeSegment(of: partition, segments, topic.settings, &times, time: time)
+            removeRecords(of: partition, segments, topic.settingsInForce, &times, time: time)
+            closeSegment(of: partition, segments, topic.settingsInForce, &times, time: time)
             held[partition.group] = times
         }
         state.withLock { $0.times = held }

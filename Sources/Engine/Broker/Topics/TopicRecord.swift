@@ -29,6 +29,15 @@ public struct TopicRecord: Hashable, Sendable {
     /// Every member holds every partition.
     public var isEverywhere: Bool { replicationFactor == 0 }
 
+    /// The settings that apply. Before feature level 2 there was no retention, so a topic from that time keeps its
+    /// records until it is given `retention.ms`. This is not stored: older members must hold the same state.
+    var settingsInForce: TopicSettings {
+        guard !hasNumberedFiles, settings[.retentionMilliseconds] == nil else { return settings }
+        var unbounded = settings
+        unbounded.apply(.init(.retentionMilliseconds, TopicSettings.unlimited))
+        return unbounded
+    }
+
     /// Returns a partition's Raft group; nil if there is no such partition.
     public func group(of partition: UInt32) -> GroupID? {
         partition < partitions.count ? partitions[Int(partition)].group : nil
