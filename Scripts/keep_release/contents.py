@@ -1,0 +1,187 @@
+"""Writes to a cluster, and notes what the cluster must hold afterwards.
+
+The notes come from the requests, not from reading the cluster back. Only names that the cluster chooses, such as tokens
+and the numbers of sessions, come from its answers. Tests/StoredDataTests/Contents.swift reads the notes.
+"""
+import base64
+import json
+import pathlib
+
+from . import batches
+from .batches import Record
+from .nodes import Document, Failure, Nodes, number
+
+
+def text(content: bytes | None) -> str | None:
+    return None if content is None else base64.b64encode(content).decode()
+
+
+def settings_text(settings: dict[str, str]) -> str:
+    return " ".join(f'settings {{ key: "{name}" value: "{value}" }}' for name, value in settings.items())
+
+
+class Contents:
+    """Each method changes the cluster and the notes in the same way."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self.nodes = nodes
+        self.keys: dict[bytes, bytes | None] = {}
+        self.sessions: list[Document] = []
+        self.topics: dict[str, Document] = {}
+        self.producers: list[Document] = []
+        self.groups: dict[str, Document] = {}
+        self.roles: dict[str, list[str]] = {}
+        self.users: dict[str, Document] = {}
+
+    def save(self, folder: pathlib.Path) -> None:
+        document = {
+            "keys": [{"key": text(key), "value": text(value)} for key, value in self.keys.items()],
+            "sessions": self.sessions, "topics": self.topics, "producers": self.producers, "groups": self.groups,
+            "roles": self.roles, "users": self.users}
+        (folder / "contents.json").write_text(json.dumps(document))
+
+    # Keys and sessions
+
+    def put(self, key: bytes, value: bytes) -> None:
+        self.nodes.resp(b"SET", key, value)
+        self.keys[key] = value
+
+    def delete(self, key: bytes, command: bytes = b"DELETE") -> None:
+        self.nodes.resp(command, key)
+        self.keys[key] = None
+
+    def open_session(self, counter: str, token: str) -> Document:
+        """Opens a session whose writes each add 1 to the key `counter`."""
+        client = self.nodes.http("POST", "/session", token=token)["client"]
+        self.sessions.append({"client": client, "token": token, "counter": counter, "writes": 0, "isOpen": True})
+        return self.sessions[-1]
+
+    def increment(self, session: Document) -> None:
+        session["writes"] += 1
+        query = f"key={session['counter']}&client={session['client']}&sequence={session['writes']}"
+        self.nodes.http("POST", f"/increment?{query}", token=session["token"])
+        self.keys[session["counter"].encode()] = b"%d" % session["writes"]
+
+    def close_session(self, session: Document) -> None:
+        self.nodes.http("DELETE", f"/session?client={session['client']}", token=session["token"])
+        session["isOpen"] = False
+
+    # Topics
+
+    def create_topic(self, name: str, partitions: int, factor: int, settings: dict[str, str]) -> None:
+        """A factor of 0 is for a release that put a replica on every member."""
+        self.nodes.grpc(
+            "LogBroker/CreateTopic",
+            f'name: "{name}" partitions: {partitions} replication_factor: {factor} {settings_text(settings)}')
+        self.topics[name] = {"replicationFactor": factor, "settings": dict(settings), "partitions": []}
+        self.note_partitions(name, partitions)
+
+    def note_partitions(self, topic: str, count: int) -> None:
+        partitions = self.topics[topic]["partitions"]
+        partitions += [{"start": 0, "records": []} for _ in range(count - len(partitions))]
+
+    def add_partitions(self, topic: str, count: int) -> None:
+        self.nodes.grpc("Admin/AddPartitions", f'name: "{topic}" count: {count}')
+        self.note_partitions(topic, count)
+
+    def change_topic(self, topic: str, settings: dict[str, str]) -> None:
+        self.nodes.grpc("Admin/ChangeTopic", f'name: "{topic}" {settings_text(settings)}')
+        self.topics[topic]["settings"].update(settings)
+
+    def delete_topic(self, topic: str) -> None:
+        self.nodes.grpc("Admin/DeleteTopic", f'name: "{topic}"')
+        del self.topics[topic]
+
+    def delete_records(self, topic: str, partition: int, before: int) -> None:
+        self.nodes.grpc("Admin/DeleteRecords", f'topic: "{topic}" partition: {partition} before_offset: {before}')
+        noted = self.topics[topic]["partitions"][partition]
+        noted.update(start=before, records=noted["records"][before - noted["start"]:])
+
+    def produce(self, topic: str, partition: int, records: list[Record], batch: bytes) -> int:
+        """Sends the batch that holds `records`, and returns its offset."""
+        escaped = "".join(f"\\{byte:03o}" for byte in batch)
+        answer = self.nodes.grpc(
+            "LogBroker/Produce", f'topic: "{topic}" partition: {partition} record_batch: "{escaped}"')
+        noted = self.topics[topic]["partitions"][partition]
+        offset: int = noted["start"] + len(noted["records"])
+        if number("base_offset", answer) != offset:
+            raise Failure(f"a batch of {topic}-{partition} belongs at offset {offset}, but got: {answer}")
+        for record in records:
+            headers = [{"name": name, "value": text(value)} for name, value in record.headers]
+            noted["records"].append(
+                {"timestamp": record.timestamp, "key": text(record.key), "value": text(record.value),
+                 "headers": headers})
+        return offset
+
+    def produce_once(self, topic: str, partition: int, parts: list[list[Record]]) -> None:
+        """Writes a batch for each part, as a new idempotent producer. Notes the batches for a test to send again."""
+        producer = number("producer_id", self.nodes.grpc("LogBroker/InitProducer", ""))
+        sent, sequence = [], 0
+        for records in parts:
+            batch = batches.encode(records, "none", producer, sequence)
+            sent.append({"bytes": text(batch), "offset": self.produce(topic, partition, records, batch)})
+            sequence += len(records)
+        self.producers.append({"id": producer, "topic": topic, "partition": partition, "batches": sent})
+
+    # Consumer groups
+
+    def join(self, group: str, member: str, topic: str) -> None:
+        """Makes a static member the only one of a group. Its session lasts five minutes from each start."""
+        answer = self.nodes.grpc(
+            "ConsumerGroups/Heartbeat",
+            f'group: "{group}" member_id: "{member}" instance_id: "{member}" session_timeout_ms: 300000 '
+            f'subscribed_topics {{ names: "{topic}" }}')
+        partitions = len(self.topics[topic]["partitions"])
+        noted = {"id": member, "epoch": number("member_epoch", answer), "topic": topic, "partitions": partitions}
+        self.groups[group] = {"member": noted, "offsets": []}
+
+    def commit(self, group: str, topic: str, partition: int, offset: int, metadata: str = "") -> None:
+        noted = self.groups.setdefault(group, {"member": None, "offsets": []})
+        member = noted["member"] or {"id": "", "epoch": 0}
+        self.nodes.grpc(
+            "ConsumerGroups/CommitOffsets",
+            f'group: "{group}" member_id: "{member["id"]}" member_epoch: {member["epoch"]} '
+            f'offsets {{ topic: "{topic}" partition: {partition} offset: {offset} metadata: "{metadata}" }}')
+        others = [old for old in noted["offsets"] if (old["topic"], old["partition"]) != (topic, partition)]
+        noted["offsets"] = [*others, {"topic": topic, "partition": partition, "offset": offset, "metadata": metadata}]
+
+    def delete_group(self, group: str) -> None:
+        self.nodes.grpc("ConsumerGroups/DeleteGroup", f'group: "{group}"')
+        del self.groups[group]
+
+    # Users and roles
+
+    def bootstrap(self, name: str, password: str) -> None:
+        token = (self.nodes.folder / "node1/bootstrap-token").read_text().strip()
+        self.nodes.http("POST", "/bootstrap", {"token": token, "name": name, "password": password})
+        self.users[name] = {"password": password, "roles": ["admin"], "tokens": []}
+
+    def set_role(self, name: str, permissions: list[str]) -> None:
+        self.nodes.http("PUT", f"/roles/{name}", {"permissions": permissions})
+        self.roles[name] = permissions
+
+    def remove_role(self, name: str) -> None:
+        self.nodes.http("DELETE", f"/roles/{name}")
+        del self.roles[name]
+
+    def add_user(self, name: str, roles: list[str]) -> None:
+        self.nodes.http("POST", "/users", {"name": name, "roles": roles})
+        self.users[name] = {"roles": roles, "tokens": []}
+
+    def change_user(self, name: str, change: Document) -> None:
+        self.nodes.http("PATCH", f"/users/{name}", change)
+        self.users[name].update(change)
+
+    def remove_user(self, name: str) -> None:
+        self.nodes.http("DELETE", f"/users/{name}")
+        del self.users[name]
+
+    def add_token(self, user: str, seconds: int | None = None) -> Document:
+        token = self.nodes.http("POST", f"/users/{user}/tokens", {"seconds": seconds} if seconds else None)
+        token["isRevoked"] = False
+        self.users[user]["tokens"].append(token)
+        return token
+
+    def revoke(self, user: str, token: Document) -> None:
+        self.nodes.http("DELETE", f"/users/{user}/tokens/{token['id']}")
+        token["isRevoked"] = True

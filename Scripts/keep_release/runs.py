@@ -1,0 +1,21 @@
+"""A results folder of a release's LoadGen. The runs are far too short to measure anything; only their files count."""
+import pathlib
+
+from .nodes import run
+
+SMALL = ["--duration", "0.3", "--clients", "4"]
+
+
+def write(loadgen: pathlib.Path, work: pathlib.Path) -> pathlib.Path:
+    """Runs the suite. If the release has these commands, adds two runs that can be merged, and their comparison."""
+    folder = work / "results"
+
+    def call(*arguments: str) -> None:
+        run([str(loadgen), *arguments, "--results", folder.name, "--seed", "1"], work)
+
+    call("suite", "quick", *SMALL, "--partitions", "1", "--trials", "1", "--name", "suite")
+    if "\n  merge " in run([str(loadgen), "--help"], work):
+        for name in ("first", "second"):
+            call("run", "put", *SMALL, "--keys", "100", "--warmup", "0.1", "--name", name)
+        call("compare", "runs", *[path.name for path in sorted((folder / "runs").iterdir())[1:]])
+    return folder
