@@ -399,6 +399,8 @@ let package = Package(
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
             ],
             path: "Tests/InterfaceTests", exclude: ["full-run.json"], swiftSettings: settings),
+        tests("StoredDataTests", ["Server", "LoadGen", "StrataClient", "StrataProtocol", "TestSupport"] + grpc),
+        tests("LongTests", ["Server", "StrataClient", "TestSupport"]),
         tests(
             "ClusterProcessTests",
             ["Base", "Server", "LoadGen", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),

@@ -1,0 +1,93 @@
+// The last release and today's Server in one cluster: up, one node at a time, and back, while a client writes.
+import Foundation
+import StrataClient
+import TestSupport
+import Testing
+
+@Suite(.serialized) struct MixedVersionTests {
+    /// Builds the last release from git, unless an earlier run has.
+    private func lastRelease(folder: String) throws -> String {
+        let commit = try #require(KeptRelease.all().last).commit
+        let script = URL(filePath: #filePath).appending(path: "../../../Scripts/build-release").standardized.path
+        let built = try Program.run(script, [commit], folder: folder, seconds: 2 * 3_600)
+        try #require(built.status == 0, "\(built.errors.suffix(3_000))")
+        return built.output.trimmingCharacters(in: .newlines) + "/Server"
+    }
+
+    /// Follows "Upgrade" in Docs/Operations.md: the level stays, so that the way back is open.
+    @Test(arguments: ["lsm", "hashlog"])
+    func nothingAcknowledgedIsLostOnTheWayUpAndBack(engine: String) async throws {
+        let cluster = try TestCluster()
+        let old = try lastRelease(folder: cluster.folder.path)
+        // With a short log the stores flush, so that each version opens files that the other one wrote.
+        let options = ["--engine", engine, "--log-retained", "65536"]
+        for node in cluster.nodes { (node.executable, node.extraArguments) = (old, options) }
+        try cluster.start()
+        let level = try settledLevel(cluster.nodes[0])
+        let load = try await NumberedLoad(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" })
+        try await load.run {
+            for node in cluster.nodes {
+                try node.stopWell()
+                (node.executable, node.extraArguments) = (Program.server, options + ["--feature-level", "\(level)"])
+                try await bringBack(node, under: load)
+            }
+            // On the way back the old version must also recover what today's leaves after a crash.
+            for node in cluster.nodes {
+                try node.kill()
+                (node.executable, node.extraArguments) = (old, options)
+                try await bringBack(node, under: load)
+            }
+        }
+        for node in cluster.nodes { #expect(try node.status()["featureLevel"] as? Int == level) }
+        try await load.checkAndClose()
+        for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
+    }
+
+    /// Writes go on without the node, then with it as a follower, and then with it as the leader of every group.
+    private func bringBack(_ node: TestNode, under load: NumberedLoad) async throws {
+        try await load.waitForProgress()
+        try node.start()
+        try eventually("\(node.name) has caught up", seconds: 60) { try node.curl("HOST/readyz").status == 200 }
+        try await load.waitForProgress()
+        try eventually("\(node.name) takes the lead", seconds: 60) {
+            try Program.run(
+                node.executable, ["cluster", "transfer", node.name, "--endpoint", ":\(node.http)"], folder: node.folder
+            ).status == 0 && node.status()["leader"] as? String == node.name
+        }
+        try await load.waitForProgress()
+    }
+
+    /// The cluster's feature level, once it is the highest that its members support.
+    private func settledLevel(_ node: TestNode) throws -> Int {
+        struct Overview: Decodable {
+            var featureLevel: Int
+            var members: [Member]
+        }
+        struct Member: Decodable {
+            var featureLevel: Int?
+        }
+        var level = 0
+        try eventually("the feature level is the members'", seconds: 60) {
+            let overview = try JSONDecoder().decode(Overview.self, from: Data(node.curl("HOST/cluster").body.utf8))
+            level = overview.featureLevel
+            return overview.members.allSatisfy { $0.featureLevel == level }
+        }
+        return level
+    }
+
+    private func expectEqualState(of group: String, on nodes: [TestNode]) throws {
+        struct State: Decodable, Hashable {
+            var applied: UInt64
+            var hash: String
+            var sessions: String?
+        }
+        var states: [State] = []
+        try eventually("all nodes have applied the same entries of \(group)", seconds: 60) {
+            states = try nodes.map {
+                try JSONDecoder().decode(State.self, from: Data($0.curl("'HOST/hash?group=\(group)'").body.utf8))
+            }
+            return Set(states.map(\.applied)).count == 1
+        }
+        #expect(Set(states).count == 1, "\(group): \(states)")
+    }
+}

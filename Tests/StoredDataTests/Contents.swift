@@ -1,0 +1,112 @@
+// What a release was told to store: `contents.json` of an archive, as Scripts/keep_release/contents.py writes it. Old
+// archives never change, so a field that is added here must be optional.
+import Foundation
+
+struct Contents: Decodable {
+    struct Key: Decodable {
+        var key: Data
+        /// Nil if the key was deleted.
+        var value: Data?
+    }
+
+    /// A session whose writes have each added 1 to the key `counter`.
+    struct Session: Decodable {
+        var client: UInt64
+        /// Of the user who opened it; empty if there were no users.
+        var token: String
+        var counter: String
+        var writes: Int
+        var isOpen: Bool
+    }
+
+    struct Topic: Decodable {
+        /// 0: a replica on every member, as before feature level 2.
+        var replicationFactor: UInt32
+        /// Those that were set.
+        var settings: [String: String]
+        var partitions: [Partition]
+    }
+
+    struct Partition: Decodable {
+        /// The offset of the first record.
+        var start: UInt64
+        var records: [Record]
+
+        var end: UInt64 { start + UInt64(records.count) }
+    }
+
+    struct Record: Decodable, Equatable {
+        var timestamp: Int64
+        var key: Data?
+        var value: Data?
+        var headers: [Header]
+    }
+
+    struct Header: Decodable, Equatable {
+        var name: String
+        var value: Data?
+    }
+
+    /// An idempotent producer.
+    struct Producer: Decodable {
+        var id: Int64
+        var topic: String
+        var partition: UInt32
+        var batches: [Batch]
+    }
+
+    struct Batch: Decodable {
+        var bytes: Data
+        var offset: UInt64
+    }
+
+    struct Group: Decodable {
+        var member: Member?
+        var offsets: [Offset]
+    }
+
+    /// A static member that reads all partitions of one topic.
+    struct Member: Decodable {
+        var id: String
+        var epoch: Int32
+        var topic: String
+        var partitions: UInt32
+    }
+
+    struct Offset: Decodable, Hashable {
+        var topic: String
+        var partition: UInt32
+        var offset: UInt64
+        var metadata: String
+    }
+
+    struct User: Decodable {
+        var password: String?
+        var roles: [String]
+        var tokens: [Token]
+    }
+
+    struct Token: Decodable {
+        var id: String
+        var token: String
+        /// Seconds since 1970.
+        var expires: Double?
+        var isRevoked: Bool
+    }
+
+    var keys: [Key]
+    var sessions: [Session]
+    var topics: [String: Topic]
+    var producers: [Producer]
+    var groups: [String: Group]
+    /// The permissions of each role that is not built in.
+    var roles: [String: [String]]
+    var users: [String: User]
+
+    init(folder: String) throws {
+        self = try JSONDecoder().decode(Self.self, from: Data(contentsOf: URL(filePath: folder + "/contents.json")))
+    }
+
+    /// The administrator's token; empty if there are no users.
+    var adminToken: String { users["admin"]?.tokens.first?.token ?? "" }
+}

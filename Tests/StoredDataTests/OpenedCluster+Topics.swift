@@ -1,0 +1,116 @@
+// Compares the topics, their records and their idempotent producers with what the release was told to store.
+import Foundation
+import GRPCCore
+import StrataClient
+import StrataProtocol
+import SwiftProtobuf
+import TestSupport
+import Testing
+
+extension OpenedCluster {
+    func compareTopics() async throws {
+        let topics = try await client.describeTopics()
+        try #require(!topics.isEmpty && topics.map(\.name).sorted() == contents.topics.keys.sorted())
+        for topic in topics {
+            let written = try #require(contents.topics[topic.name])
+            #expect(topic.replicationFactor == written.replicationFactor, "\(topic.name)")
+            // A release without replication factors had no retention either: it kept all records.
+            let settings = written.replicationFactor == 0 ? ["retention.ms": "-1"] : written.settings
+            let set = topic.settings.filter { !$0.isDefault }.map { ($0.name, $0.value) }
+            #expect(Dictionary(uniqueKeysWithValues: set) == settings, "\(topic.name)")
+            try #require(topic.partitions.count == written.partitions.count, "\(topic.name)")
+            let replicas = written.replicationFactor == 0 ? nodes.count : Int(written.replicationFactor)
+            for partition in topic.partitions {
+                #expect(partition.replicas.count == min(replicas, nodes.count), "\(topic.name)")
+                try await compare(partition, of: topic.name, with: written.partitions[Int(partition.partition)])
+            }
+        }
+    }
+
+    /// Reads all records through the client, which decodes the batches itself, and then from each replica.
+    private func compare(_ partition: PartitionInfo, of topic: String, with written: Contents.Partition) async throws {
+        let (number, name) = (partition.partition, "\(topic)-\(partition.partition)")
+        var (offsets, records) = ([UInt64](), [Contents.Record]())
+        let options = ReadOptions(follows: false)
+        for try await record in client.records(of: topic, partitions: [number], from: .earliest, options: options) {
+            offsets.append(record.offset)
+            records.append(Contents.Record(record))
+        }
+        #expect(offsets == Array(written.start..<written.end), "\(name)")
+        #expect(records == written.records, "\(name)")
+        for node in nodes where partition.replicas.contains(node.name) {
+            var entries: [Strata_V1_LogEntry] = []
+            try await until("\(node.name) has \(name) from \(written.start) to \(written.end)") {
+                entries = try await replica(of: topic, number, at: node)
+                return entries.map(\.offset) == offsets
+            }
+            // This call gives a header without a value an empty one.
+            #expect(entries.map(Contents.Record.init) == written.records.map(\.withHeaderValues), "\(name)")
+        }
+    }
+
+    private func replica(of topic: String, _ partition: UInt32, at node: TestNode) async throws -> [Strata_V1_LogEntry]
+    {
+        let request = Strata_V1_ConsumeRequest.with {
+            ($0.topic, $0.partition, $0.startFrom, $0.allowFollower) = (topic, partition, .startEarliest, true)
+        }
+        return try await grpc(at: node) { connection, metadata in
+            try await Strata_V1_LogBroker.Client(wrapping: connection).consume(request, metadata: metadata) {
+                try await $0.messages.reduce(into: []) { $0.append($1) }
+            }
+        }
+    }
+
+    /// Sends each idempotent batch again. It must get its first offset; ``compareTopics()`` shows the records.
+    func retryIdempotentBatches() async throws {
+        for producer in contents.producers {
+            for batch in producer.batches {
+                let receipt = try await client.produce(
+                    topic: producer.topic, partition: producer.partition, batch: Array(batch.bytes), isIdempotent: true)
+                #expect(receipt.baseOffset == batch.offset, "\(producer.topic)-\(producer.partition)")
+            }
+        }
+    }
+
+    /// Each partition goes on at its end, a new producer gets an id of its own, and a topic can be created.
+    func writeRecords() async throws {
+        let id = try await askAround("a producer id is issued") { connection, metadata in
+            let answer = try await Strata_V1_LogBroker.Client(wrapping: connection)
+                .initProducer(Strata_V1_InitProducerRequest(), metadata: metadata)
+            return answer.error == .errorNone ? answer.producerID : nil
+        }
+        #expect(!contents.producers.map(\.id).contains(id))
+        try await client.createTopic("new", partitions: 1)
+        try await client.withProducer { producer in
+            #expect(try await producer.send(OutgoingRecord(value: "new"), to: "new").offset == 0)
+            for (name, topic) in contents.topics {
+                for (number, partition) in topic.partitions.enumerated() {
+                    let receipt = try await producer.send(
+                        OutgoingRecord(value: "new"), to: name, partition: UInt32(number))
+                    #expect(receipt.offset == partition.end, "\(name)-\(number)")
+                }
+            }
+        }
+    }
+}
+
+extension Contents.Record {
+    fileprivate init(_ record: IncomingRecord) {
+        self.init(
+            timestamp: record.timestampMilliseconds, key: record.key.map { Data($0) },
+            value: record.value.map { Data($0) },
+            headers: record.headers.map { Contents.Header(name: $0.name, value: $0.value.map { Data($0) }) })
+    }
+
+    fileprivate init(_ entry: Strata_V1_LogEntry) {
+        self.init(
+            timestamp: entry.timestampMs, key: entry.hasKey ? entry.key : nil,
+            value: entry.hasValue ? entry.value : nil,
+            headers: entry.headers.map { Contents.Header(name: $0.key, value: $0.value) })
+    }
+
+    fileprivate var withHeaderValues: Self {
+        let headers = headers.map { Contents.Header(name: $0.name, value: $0.value ?? Data()) }
+        return Self(timestamp: timestamp, key: key, value: value, headers: headers)
+    }
+}

@@ -1,0 +1,44 @@
+// The data folders and backups that each release wrote open whole with today's Server.
+import TestSupport
+import Testing
+
+@Suite(.serialized) struct StoredClusterTests {
+    private static let engines = ["lsm", "hashlog"]
+
+    /// One node was killed and two were stopped. Some keys are in the stores' files, and some only in the log.
+    @Test(arguments: try KeptRelease.all(), engines)
+    func threeNodesOpenWhole(release: KeptRelease, engine: String) async throws {
+        let cluster = try TestCluster()
+        try release.unpack("nodes-\(engine)", into: cluster.folder.path)
+        try await OpenedCluster.open(cluster, engine: engine, compareAndGoOn)
+    }
+
+    @Test(arguments: try KeptRelease.all().filter { !$0.isFirst }, engines)
+    func aBackupRestoresWhole(release: KeptRelease, engine: String) async throws {
+        let cluster = try TestCluster(size: 1)
+        let (node, folder) = (cluster.nodes[0], cluster.folder.path)
+        try release.unpack("backup-\(engine)", into: folder)
+        let restored = try Program.run(
+            Program.server,
+            ["restore", "backup", "--data", node.name, "--id", node.name, "--address", ":\(node.grpc)"],
+            folder: folder)
+        try #require(restored.status == 0, "\(restored.errors)")
+        try await OpenedCluster.open(cluster, engine: engine, compareAndGoOn)
+    }
+
+    /// The retries come first, so that the comparison would find anything that they wrote.
+    private func compareAndGoOn(_ opened: OpenedCluster) async throws {
+        try await opened.retrySessionWrites()
+        try await opened.retryIdempotentBatches()
+        try await opened.compareKeys()
+        try await opened.compareTopics()
+        try await opened.compareGroups()
+        if !opened.contents.users.isEmpty {
+            try opened.compareUsers()
+            try await opened.signIn()
+        }
+        try await opened.writeKeys()
+        try await opened.writeRecords()
+        try await opened.commitOffsets()
+    }
+}
