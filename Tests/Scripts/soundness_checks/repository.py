@@ -10,7 +10,8 @@ import tempfile
 PROGRAMS = ("Server", "LoadGen")
 RUN_SECONDS_MAX = 300
 # Stored runs and generated code are not edited by hand; the checks themselves name every fault.
-UNCHECKED = re.compile(r"Results/(?!(published/)?README\.md)|Sources/Protocol/Generated/|Tests/Scripts/soundness")
+UNCHECKED = re.compile(
+    r"Results/(?!(published/)?README\.md)|Sources/Protocol/Generated/|Tests/Interfaces/|Tests/Scripts/soundness")
 
 
 class Repository:
@@ -51,9 +52,9 @@ class Repository:
 
     @functools.cache
     def code(self, *folders):
-        """Everything in the folders but documents and comments."""
+        """Everything in the folders but documents, comments and the lists of interfaces."""
         texts = (self.text(file) for file in self.files if file.startswith(folders)
-                 and not file.endswith(".md") and not file.startswith("Tests/Scripts/soundness"))
+                 and not file.endswith(".md") and not file.startswith(("Tests/Scripts/soundness", "Tests/Interfaces/")))
         return re.sub(r"//[/ ].*", "", "\n".join(texts))
 
     @functools.cached_property
