@@ -128,11 +128,11 @@ extension StorageInspection {
         return bytes
     }
 
-    private static func name(of path: String) -> String {
+    static func name(of path: String) -> String {
         path.split(separator: "/").last.map(String.init) ?? path
     }
 
-    private static func foreign(_ path: String, _ form: String) -> StorageError {
+    static func foreign(_ path: String, _ form: String) -> StorageError {
         .missingFile(path: "\(path) is not named \(form), which says what is in it; a file of that form")
     }
 

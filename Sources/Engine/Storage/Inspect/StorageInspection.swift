@@ -53,7 +53,9 @@ public enum StorageInspection {
         }
     }
 
-    /// Checks the stores in `directory` and up to six levels below it, but no logs. The stores must not be open.
+    /// Checks the stores in `directory` and up to six levels below it. The stores must not be open.
+    ///
+    /// It checks `wal` folders too, but no segmented logs.
     /// - Complexity: O(bytes).
     public static func verify(_ directory: String, fileSystem: any FileSystem) throws(StorageError) -> [FileReport] {
         try verify(directory, fileSystem, depth: 0)
@@ -70,7 +72,7 @@ public enum StorageInspection {
         switch try engine(of: directory, fileSystem: fileSystem) {
         case .lsm: reports += verifyTree(directory, fileSystem)
         case .hashlog: reports += verifyHashLog(directory, fileSystem)
-        case nil: break
+        case nil: reports += try verifyWAL(directory, fileSystem)
         }
         guard depth < depthMax else { return reports }
         for name in names {

@@ -29,7 +29,9 @@ public enum StorageSalvage {
         _ directory: String, to destination: String, fileSystem: any FileSystem, options: StoreOptions = StoreOptions(),
         logSegmentBytes: Int = StandaloneOptions().logSegmentBytes
     ) throws(StorageError) -> SalvageReport {
-        let isAlone = try disk { () throws(FileIOError) in try fileSystem.exists(directory + "/log") }
+        let hasLog = try disk { () throws(FileIOError) in try fileSystem.exists(directory + "/log") }
+        let hasWAL = try disk { () throws(FileIOError) in try fileSystem.exists(directory + "/wal") }
+        let isAlone = hasLog || hasWAL
         let source = isAlone ? directory + "/store" : directory
         let outerLock = try isAlone ? lock(directory, fileSystem) : nil
         defer { outerLock?.release() }
@@ -65,7 +67,10 @@ public enum StorageSalvage {
         case .hashlog: applied = try readHashLog(source, fileSystem, target, &report)
         }
         try target.push()
-        if isAlone { try readLog(directory + "/log", fileSystem, above: applied.index, target, &report) }
+        // Versions in a log are newer than any in the store's files.
+        var sequence: UInt64 = 1 << 56
+        if hasWAL { try readWAL(directory + "/wal", fileSystem, above: applied.index, &sequence, target, &report) }
+        if hasLog { try readLog(directory + "/log", fileSystem, above: applied.index, &sequence, target, &report) }
         try target.finish(at: applied)
         report.keys = target.sequences.values.count { $0.isPut }
         return report
@@ -239,13 +244,35 @@ public enum StorageSalvage {
         return checkpoint.applied
     }
 
-    /// Replays what the log still holds, on top of the store. Versions there are newer than any in the store's files.
+    /// Replays what a `wal` folder still holds, on top of the store.
+    private static func readWAL(
+        _ directory: String, _ fileSystem: any FileSystem, above applied: UInt64, _ sequence: inout UInt64,
+        _ target: Target, _ report: inout SalvageReport
+    ) throws(StorageError) {
+        let folder = try WALFolder(directory, fileSystem)
+        var last = applied
+        for number in folder.numbers {
+            // Collected first, so that an error of the new store is not reported as a loss.
+            var batches: [WriteBatch] = []
+            do throws(StorageError) {
+                try folder.scan(number) { index, batch in
+                    guard index > last else { return }
+                    batches.append(batch)
+                    last = index
+                }
+            } catch {
+                report.losses.append(error.description)
+            }
+            for batch in batches { try add(batch, &sequence, target, &report) }
+        }
+    }
+
+    /// Replays what the log still holds, on top of the store.
     private static func readLog(
-        _ directory: String, _ fileSystem: any FileSystem, above applied: UInt64, _ target: Target,
-        _ report: inout SalvageReport
+        _ directory: String, _ fileSystem: any FileSystem, above applied: UInt64, _ sequence: inout UInt64,
+        _ target: Target, _ report: inout SalvageReport
     ) throws(StorageError) {
         let names = try disk { () throws(FileIOError) in try fileSystem.list(directory) }
-        var sequence: UInt64 = 1 << 56
         var last = applied
         for name in names where name.hasSuffix(".log") {
             let path = directory + "/" + name

@@ -10,6 +10,8 @@ extension StandaloneStore {
 
     /// Opens or creates the store: the engine in `directory/store`, the log in `directory/log`. Replays what the engine
     /// has not flushed.
+    ///
+    /// A store with the older `directory/wal` is migrated first. Builds that wrote `wal` can't open it afterwards.
     public static func open(
         directory: String, fileSystem: any FileSystem, options: StandaloneOptions
     ) throws(StorageError) -> StandaloneStore {
@@ -22,6 +24,7 @@ extension StandaloneStore {
         }
         var opened: (any KeyValueStore)?
         do throws(StorageError) {
+            try migrate(directory, fileSystem, options)
             let log = try openLog(directory, fileSystem, options)
             let engine = try openStore(
                 kind: options.engine, directory: directory + "/store", fileSystem: fileSystem, options: options.store)
@@ -43,13 +46,7 @@ extension StandaloneStore {
         _ directory: String, _ fileSystem: any FileSystem, _ options: StandaloneOptions
     ) throws(StorageError) -> SegmentedLog {
         let path = directory + "/log"
-        let hasEngine = try disk { () throws(FileIOError) in
-            if try fileSystem.exists(directory + "/wal") { return nil as Bool? }
-            return try fileSystem.exists(directory + "/store")
-        }
-        guard let hasEngine else {
-            throw .unsupportedVersion(path: directory + "/wal", found: 1, supported: 2)
-        }
+        let hasEngine = try disk { () throws(FileIOError) in try fileSystem.exists(directory + "/store") }
         try disk { () throws(FileIOError) in
             if !hasEngine { try fileSystem.createDirectory(path) }
             // A killed process may have left directory entries unsynced. Sync them before relying on them.
@@ -95,11 +92,15 @@ extension StandaloneStore {
             }
             if frames.isEmpty { return }
             for (position, header) in frames.headers.enumerated() where header.kind == .command {
-                let batch = try WriteBatch(validating: Array(frames.payload(position)))
-                while engine.needsBackpressure { if try !engine.performMaintenance() { break } }
-                _ = try engine.apply(batch, at: LogPosition(index: header.index, term: 0))
+                try replay(WriteBatch(validating: Array(frames.payload(position))), at: header.index, into: engine)
             }
             next = frames.lastIndex + 1
         }
+    }
+
+    /// Applies one logged batch. No background thread runs yet, so it does the maintenance that is urgent.
+    static func replay(_ batch: WriteBatch, at index: UInt64, into engine: any KeyValueStore) throws(StorageError) {
+        while engine.needsBackpressure { if try !engine.performMaintenance() { break } }
+        _ = try engine.apply(batch, at: LogPosition(index: index, term: 0))
     }
 }

@@ -34,10 +34,14 @@ struct StorageDumpCommand: ParsableCommand {
         discussion: "A damaged file is shown up to the damage; the status is 1 then.")
 
     enum FileKind: String, ExpressibleByArgument, CaseIterable {
-        case sst, manifest, log
+        case sst, manifest, log, wal
     }
 
-    @Argument(help: "sst, manifest, or log (a segment NNNN.log, or a NNNNNN.data of the hash log engine).")
+    @Argument(
+        help: """
+            sst, manifest, log (a segment NNNN.log, or a NNNNNN.data of the hash log engine), or wal (a wal-NNNNNN.log \
+            of a stand-alone store that has not been migrated).
+            """)
     var kind: FileKind
 
     @Argument(help: "The file.")
@@ -57,6 +61,7 @@ struct StorageDumpCommand: ParsableCommand {
             return switch kind {
             case .sst: try StorageInspection.dumpTable(path, fileSystem: disk, limit: limit)
             case .manifest: try StorageInspection.dumpManifest(path, fileSystem: disk, limit: limit)
+            case .wal: try StorageInspection.dumpWAL(path, fileSystem: disk, limit: limit)
             case .log: try StorageInspection.dumpDataFile(path, fileSystem: disk, limit: limit)
             }
         }
