@@ -334,7 +334,7 @@ let package = Package(
                 "Base", "Storage", "SegmentedLog", "SimulatedIO", "PosixIO", "UringIO", "FileIO", "Memory", "CEngine",
                 "TestSupport", "KilledWriter",
             ],
-            path: "Tests/StorageTests", exclude: ["KilledWriter"], swiftSettings: settings),
+            path: "Tests/StorageTests", exclude: ["KilledWriter", "Releases/Writer"], swiftSettings: settings),
         .target(
             name: "RaftSimulation", dependencies: ["Raft"], path: "Tests/Simulation/RaftSimulation",
             swiftSettings: engineSettings),

@@ -40,7 +40,7 @@ private func payloads(_ segment: [UInt8]) -> [[UInt8]] {
     return payloads
 }
 
-private func useStandalone(_ system: SimulatedFileSystem) throws {
+func useStandalone(_ system: SimulatedFileSystem) throws {
     var options = StandaloneOptions()
     options.store.lsm.allocator = .system
     options.store.lsm.memtableBytes = 32 << 10
