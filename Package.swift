@@ -161,7 +161,7 @@ let package = Package(
         disk("PosixIO", ["FileIO"]),
         disk("UringIO", ["FileIO", "PosixIO", "CLiburing"]),
         disk("IOBackend", ["FileIO", "PosixIO", "UringIO"]),
-        disk("SimulatedIO", ["Base", "FileIO"]),
+        disk("SimulatedIO", ["Base", "FileIO", "FaultyIO"]),
         disk("FaultyIO", ["Base", "FileIO"]),
 
         engine("Telemetry", [metrics]),
@@ -365,7 +365,12 @@ let package = Package(
             ]),
         tests(
             "ClusterTests", ["Base", "CEngine", "Cluster", "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Memory"]),
-        tests("NodeTests", ["StrataNode", "Cluster", "Raft", "SimulatedIO", "FileIO"]),
+        tests(
+            "NodeTests",
+            [
+                "StrataNode", "KeyValue", "Cluster", "Raft", "Storage", "SegmentedLog", "Memory", "SimulatedIO",
+                "FileIO",
+            ]),
         tests(
             "SimulationTests",
             [

@@ -29,11 +29,14 @@ extension ClusterHost {
     ///   - finished: called at most once: with true when all groups with other voters are handed over and no entry
     ///     proposed here awaits its answer, with false on giving up. Not called if the host stops meanwhile.
     public func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
+        handOver(patience: patience, within: Handover.patienceFactor * patience, finished: finished)
+    }
+
+    /// Starts a handover that takes at most `limit` nanoseconds in total.
+    func handOver(patience: UInt64, within limit: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
         guard failure == nil else { return finished(false) }
         handover?.finished(false)
-        handover = Handover(
-            patience: patience, deadline: now + patience, end: now + Handover.patienceFactor * patience,
-            finished: finished)
+        handover = Handover(patience: patience, deadline: now + patience, end: now + limit, finished: finished)
         continueHandover()
     }
 

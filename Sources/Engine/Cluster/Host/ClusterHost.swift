@@ -217,7 +217,7 @@ public final class ClusterHost {
     public func snapshotStore(of id: GroupID) -> (any SnapshotStore)? { group(id)?.machine.snapshotStore }
 
     /// The member behind a Raft id.
-    func member(_ id: NodeID?) -> Member? {
+    public func member(_ id: NodeID?) -> Member? {
         guard let id else { return nil }
         return members.current.member(id)?.member
     }

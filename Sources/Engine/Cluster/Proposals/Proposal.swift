@@ -14,7 +14,7 @@ public struct Proposal: Sendable {
         case appended
     }
     /// The encoded command.
-    public private(set) var payload: [UInt8]
+    public var payload: [UInt8]
     /// The number of commands in the payload. In a joined entry, it offsets the answers of later proposals.
     public var operations: UInt32
     /// When the proposer gets its answer.
@@ -40,7 +40,8 @@ public struct Proposal: Sendable {
     public var waitsForLevel = true
     /// A payload to propose instead while some member can't read the normal one.
     public var olderForm: [UInt8]?
-    private let completion: @Sendable (Result<UInt64, RequestError>) -> Void
+    /// Receives the answer. The host calls it exactly once.
+    public var completion: @Sendable (Result<UInt64, RequestError>) -> Void
     /// The counters charged with the proposal's bytes until it is answered.
     private var counters: HostCounters?
     /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
