@@ -16,6 +16,9 @@ public final class Program: @unchecked Sendable {
     private let process = Process()
     private let outputPath: String
     private let errorsPath: String
+    /// Foundation notices a program's end when a socket closes. A program that starts at the same moment can inherit
+    /// that socket, and then the first one seems to run until the second ends.
+    private static let starting = Mutex(())
 
     public init(
         _ executable: String, _ arguments: [String], folder: String, name: String,
@@ -46,7 +49,7 @@ public final class Program: @unchecked Sendable {
             try? output.close()
             try? errors.close()
         }
-        try process.run()
+        try Self.starting.withLock { _ in try process.run() }
     }
 
     deinit {
