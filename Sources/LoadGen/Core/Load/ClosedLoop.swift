@@ -111,8 +111,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
     private let live: LiveCounters
     private var outcome: ClosedLoopOutcome<Workload>
     private var clients: [Client]
-    private let connections: [RESPConnection]
-    private let poller: Poller
+    private let connections: ConnectionSet
     private var windowStart: UInt64 = 0
     private var windowEnd: UInt64 = 0
     /// Nil in a closed loop.
@@ -136,8 +135,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         self.live = live
         outcome = ClosedLoopOutcome(workload: workload)
         clients = plan.clients.map { Client(endpoint: $0 % plan.endpoints.count) }
-        connections = plan.clients.map { _ in RESPConnection(requestBytesMax: workload.requestBytesMax) }
-        poller = Poller(slots: connections.count)
+        connections = ConnectionSet(plan.clients.map { _ in RESPConnection(requestBytesMax: workload.requestBytesMax) })
     }
 
     private mutating func run() throws(LoadGenError) {
@@ -183,35 +181,24 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
 
     /// Handles the sockets that are ready.
     private mutating func step(until deadline: UInt64) {
-        guard poller.wait(until: deadline) else { return }
+        guard connections.wait(until: deadline) else { return }
         let now = MonotonicClock.now()
-        for slot in clients.indices where poller.isReady(slot) {
+        for slot in clients.indices where connections.isReady(slot) {
             handle(slot, now)
         }
     }
 
     private mutating func handle(_ slot: Int, _ now: UInt64) {
-        let connection = connections[slot]
-        switch connection.state {
-        case .closed:
+        switch connections.handle(slot) {
+        case .nothing:
             return
-        case .connecting:
-            guard connection.finishConnecting() else {
-                if let refusal = connection.refusal { note(refusal) }
-                return fail(slot, now)
-            }
-            poller.watch(slot, connection.descriptor, wantsWrite: connection.hasUnsentBytes)
-            if connection.state == .open { start(slot, now) }
-        case .open:
-            if connection.hasUnsentBytes {
-                guard connection.flush() else { return fail(slot, now) }
-                if !connection.hasUnsentBytes {
-                    poller.watch(slot, connection.descriptor, wantsWrite: false)
-                }
-            }
-            let isAlive = connection.receive()
-            guard takeReplies(slot, now) else { return }
-            if !isAlive { fail(slot, now) }
+        case .opened:
+            start(slot, now)
+        case .received(let isAlive):
+            if takeReplies(slot, now), !isAlive { fail(slot, now) }
+        case .broken(let refusal):
+            if let refusal { note(refusal) }
+            fail(slot, now)
         }
     }
 
@@ -289,13 +276,9 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
             outcome.workload.begin(client)
             clients[slot].begun = MonotonicClock.now()
         }
-        let connection = connections[slot]
         clients[slot].isSent = true
-        connection.compose { outcome.workload.compose(client, into: $0) }
-        guard connection.flush() else { return fail(slot, now) }
-        if connection.hasUnsentBytes {
-            poller.watch(slot, connection.descriptor, wantsWrite: true)
-        }
+        connections[slot].compose { outcome.workload.compose(client, into: $0) }
+        if !connections.send(slot) { fail(slot, now) }
     }
 
     /// Whether the client begins an operation now. In an open loop, it reserves the next one and waits until it is due.
@@ -341,7 +324,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
 
     /// Handles a broken connection. An unsent operation moves to the next endpoint; a sent one counts as unknown.
     private mutating func fail(_ slot: Int, _ now: UInt64) {
-        close(slot)
+        connections.close(slot)
         if clients[slot].begun > 0, clients[slot].isSent {
             end(slot, mayBeApplied: true)
         }
@@ -350,16 +333,9 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         clients[slot].resumeAt = now + ClosedLoop.retryPauseNanoseconds
     }
 
-    private func close(_ slot: Int) {
-        poller.forget(slot)
-        connections[slot].close()
-    }
-
     private mutating func connect(_ slot: Int, at now: UInt64) {
         clients[slot].resumeAt = 0
-        let connection = connections[slot]
-        guard connection.connect(to: plan.endpoints[clients[slot].endpoint]) else { return fail(slot, now) }
-        poller.watch(slot, connection.descriptor, wantsWrite: true)
+        if !connections.connect(slot, to: plan.endpoints[clients[slot].endpoint]) { fail(slot, now) }
     }
 
     private mutating func end(_ slot: Int, mayBeApplied: Bool) {
@@ -380,7 +356,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
 
     private mutating func giveUp(_ slot: Int) {
         let mayBeApplied = clients[slot].isSent
-        close(slot)
+        connections.close(slot)
         clients[slot].isSent = false
         end(slot, mayBeApplied: mayBeApplied)
         let seconds = plan.giveUpSeconds

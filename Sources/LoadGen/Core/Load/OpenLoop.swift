@@ -141,8 +141,7 @@ struct OpenLoop: ~Copyable {
     private let live: LiveCounters
     private var outcome: OpenLoopOutcome
     private var links: [Link]
-    private let connections: [RESPConnection]
-    private let poller: Poller
+    private let connections: ConnectionSet
     /// Open connections without an operation, by endpoint.
     private var idle: [[Int]]
     /// Planned and never sent, in the order of their due times. Bounded by rate times give-up time.
@@ -176,8 +175,8 @@ struct OpenLoop: ~Copyable {
         links = (0..<count).map { Link(endpoint: $0 % plan.endpoints.count) }
         idle = plan.endpoints.map { _ in [] }
         let requestBytes = KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes
-        connections = (0..<count).map { _ in RESPConnection(requestBytesMax: requestBytes, incomingBytes: 512) }
-        poller = Poller(slots: count)
+        connections = ConnectionSet(
+            (0..<count).map { _ in RESPConnection(requestBytesMax: requestBytes, incomingBytes: 512) })
     }
 
     private mutating func run() throws(LoadGenError) {
@@ -268,52 +267,46 @@ struct OpenLoop: ~Copyable {
                 key: { codec.writeKey(operation.key, into: $0) },
                 value: { codec.writeValue(key: operation.key, version: 1, into: $0) })
         }
-        guard connections[slot].flush() else { return fail(slot, now) }
-        if connections[slot].hasUnsentBytes {
-            poller.watch(slot, connections[slot].descriptor, wantsWrite: true)
-        }
+        if !connections.send(slot) { fail(slot, now) }
     }
 
     private mutating func step(until deadline: UInt64) {
-        guard poller.wait(until: deadline) else { return }
+        guard connections.wait(until: deadline) else { return }
         let now = MonotonicClock.now()
-        for slot in links.indices where poller.isReady(slot) {
+        for slot in links.indices where connections.isReady(slot) {
             handle(slot, now)
         }
     }
 
     private mutating func handle(_ slot: Int, _ now: UInt64) {
-        let connection = connections[slot]
-        switch connection.state {
-        case .closed:
+        switch connections.handle(slot) {
+        case .nothing:
             return
-        case .connecting:
-            guard connection.finishConnecting() else {
-                if let refusal = connection.refusal { note(refusal) }
-                return fail(slot, now)
+        case .opened:
+            release(slot)
+        case .received(let isAlive):
+            if takeReplies(slot, now), !isAlive { fail(slot, now) }
+        case .broken(let refusal):
+            if let refusal { note(refusal) }
+            fail(slot, now)
+        }
+    }
+
+    /// False when the connection was given up meanwhile.
+    private mutating func takeReplies(_ slot: Int, _ now: UInt64) -> Bool {
+        let connection = connections[slot]
+        while true {
+            switch connection.nextReply() {
+            case .incomplete:
+                return true
+            case .malformed(let what):
+                note("the server sent \(what)")
+                fail(slot, now)
+                return false
+            case .reply(let reply):
+                answer(slot, reply, now)
+                connection.consume(reply)
             }
-            poller.watch(slot, connection.descriptor, wantsWrite: connection.hasUnsentBytes)
-            if connection.state == .open { release(slot) }
-        case .open:
-            if connection.hasUnsentBytes {
-                guard connection.flush() else { return fail(slot, now) }
-                if !connection.hasUnsentBytes {
-                    poller.watch(slot, connection.descriptor, wantsWrite: false)
-                }
-            }
-            let isAlive = connection.receive()
-            loop: while connection.state == .open {
-                switch connection.nextReply() {
-                case .incomplete: break loop
-                case .malformed(let what):
-                    note("the server sent \(what)")
-                    return fail(slot, now)
-                case .reply(let reply):
-                    answer(slot, reply, now)
-                    connection.consume(reply)
-                }
-            }
-            if !isAlive { fail(slot, now) }
         }
     }
 
@@ -354,8 +347,7 @@ struct OpenLoop: ~Copyable {
     }
 
     private mutating func fail(_ slot: Int, _ now: UInt64) {
-        poller.forget(slot)
-        connections[slot].close()
+        connections.close(slot)
         if links[slot].isIdle {
             links[slot].isIdle = false
             idle[links[slot].endpoint].removeAll { $0 == slot }
@@ -370,8 +362,7 @@ struct OpenLoop: ~Copyable {
 
     private mutating func connect(_ slot: Int, _ now: UInt64) {
         links[slot].connectAt = 0
-        guard connections[slot].connect(to: plan.endpoints[links[slot].endpoint]) else { return fail(slot, now) }
-        poller.watch(slot, connections[slot].descriptor, wantsWrite: true)
+        if !connections.connect(slot, to: plan.endpoints[links[slot].endpoint]) { fail(slot, now) }
     }
 
     /// The write is over without success.
