@@ -395,7 +395,7 @@ let package = Package(
             "LoadGenTests",
             [
                 "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
-                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", arguments,
+                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "TestSupport", arguments,
             ] + grpc),
         .testTarget(
             name: "InterfaceTests",

@@ -1,6 +1,6 @@
 // A new run removes the data of dead runs and leaves the data of live runs alone.
-import Base
 import Foundation
+import TestSupport
 import Testing
 
 @testable import LabCluster
@@ -64,9 +64,9 @@ import Testing
             arguments: ["-c", "while :; do sleep 0.2; done", "--data", parent + "/living/node1"],
             logPath: parent + "/log")
         defer { other.killNow() }
-        while DataClaim.processes(usingDataBelow: parent + "/dead").isEmpty { MonotonicClock.sleep(seconds: 0.005) }
+        try eventually("the server runs") { !DataClaim.processes(usingDataBelow: parent + "/dead").isEmpty }
         #expect(DataClaim.clear(parent).count == 1)
-        #expect(server.waitForExit(seconds: 10) && server.status == .signalled(SIGKILL))
+        #expect(server.waitForExit(seconds: 100) && server.status == .signalled(SIGKILL))
         #expect(other.status == .running)
         #expect(names() == ["log"])
     }

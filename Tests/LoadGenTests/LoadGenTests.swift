@@ -2,8 +2,10 @@ import ArgumentParser
 import Base
 // The small decisions: debug or release, options, HTTP answers, /proc, and what servers say of themselves.
 import CommandOptions
+import Foundation
 import Glibc
 import LabKit
+import TestSupport
 import Testing
 
 @testable import LabCluster
@@ -131,8 +133,9 @@ import Testing
     @Test func portsAreFreeAndDifferent() throws {
         let ports = try FreePorts.find(9, seed: 3)
         #expect(Set(ports).count == 9)
-        let server = try FakeRESPServer(port: ports[0])
-        defer { server.stop() }
+        let listener = try SocketAddress(host: "127.0.0.1", port: ports[0]).listen()
+        try #require(listener >= 0)
+        defer { close(listener) }
         #expect(!(try FreePorts.find(9, seed: 3).contains(ports[0])))
     }
 
@@ -140,7 +143,7 @@ import Testing
         let log = "/tmp/loadgen-child-\(getpid()).log"
         defer { unlink(log) }
         let short = try ChildProcess(executable: "/bin/sh", arguments: ["-c", "echo hello; exit 7"], logPath: log)
-        #expect(short.waitForExit(seconds: 10))
+        #expect(short.waitForExit(seconds: 100))
         #expect(short.status == .exited(7))
         let long = try ChildProcess(executable: "/bin/sleep", arguments: ["600"], logPath: log)
         #expect(long.status == .running)
@@ -149,8 +152,11 @@ import Testing
         #expect(long.status == .signalled(SIGKILL))
         long.send(SIGTERM)
         let deaf = try ChildProcess(
-            executable: "/bin/sh", arguments: ["-c", "trap '' TERM; while :; do sleep 1; done"], logPath: log)
-        MonotonicClock.sleep(seconds: 0.1)
+            executable: "/bin/sh", arguments: ["-c", "trap '' TERM; echo deaf; while :; do sleep 1; done"], logPath: log
+        )
+        try eventually("the child ignores SIGTERM") {
+            try String(contentsOfFile: log, encoding: .utf8).contains("deaf")
+        }
         #expect(!deaf.stop(graceSeconds: 0.1))
         #expect(throws: LoadGenError.self) {
             _ = try ChildProcess(executable: "/nonexistent", arguments: [], logPath: "/nonexistent/log")

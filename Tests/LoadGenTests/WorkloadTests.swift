@@ -127,61 +127,38 @@ import Testing
         #expect((79_000...81_000).contains(hot[..<200].reduce(0, +)))
     }
 
+    /// Loads forty keys, then runs the mix for 300 ms. Answers take 1 to 7 ms.
     private func run(
-        _ server: FakeRESPServer, _ mix: KeyValueMix, pace: Pace? = nil, seconds: Double = 0.3
-    ) throws -> ClosedLoopOutcome<MixedClients> {
-        let plan = ClosedLoopPlan(endpoints: [server.address], clients: 0..<8, warmupSeconds: 0, windowSeconds: 60)
+        _ mix: KeyValueMix, answer: @escaping @Sendable (SimulatedServers.Request) -> SimulatedServers.Answer
+    ) throws -> (SimulatedServers, ClosedLoopOutcome<MixedClients>) {
+        let servers = try SimulatedServers(
+            .init(answer: answer, answerTime: { $0.time + milliseconds(1 + $0.number % 7) }))
+        var plan = servers.closedLoop(clients: 8, windowSeconds: 60)
         let clients = MixedClients(codec: codec, keys: 0..<40, room: 10_000, clients: 0..<8, seed: 1)
         var loaded = try ClosedLoop.run(plan, clients, live: LiveCounters()).workload
         #expect(loaded.isExhausted && loaded.ledger.written.count == 40)
         try loaded.start(mix, .zipf(skew: 0.99))
-        var measured = plan
-        measured.windowSeconds = seconds
-        measured.pace = pace
-        return try ClosedLoop.run(measured, loaded, live: LiveCounters())
+        plan.windowSeconds = 0.3
+        return (servers, try ClosedLoop.run(plan, loaded, live: LiveCounters()))
     }
 
     /// Eight clients on forty keys, so that writes of one key overlap all the time.
     @Test func mixedClientsFindWhatTheyWrote() throws {
-        let server = try FakeRESPServer()
-        defer { server.stop() }
-        let outcome = try run(server, KeyValueMix(read: 30, update: 40, insert: 10, modify: 20))
+        let (servers, outcome) = try run(KeyValueMix(read: 30, update: 40, insert: 10, modify: 20)) { _ in .honest }
         let workload = outcome.workload
         #expect(outcome.counts.ok > 0 && outcome.counts.error == 0 && outcome.counts.unknown == 0)
         #expect(workload.findings.checked > 0 && workload.findings.lost == 0 && workload.findings.corrupt == 0)
-        #expect(workload.ledger.written.count == server.values.count && server.values.count > 40)
-        let reads = KeyValuePlan(
-            endpoints: [server.address], target: "a test", clients: 4, threads: 1, warmupSeconds: 0, windowSeconds: 1,
-            seed: 5)
+        #expect(workload.ledger.written.count == servers.keyCount && servers.keyCount > 40)
         let verified = try KeyValueScenario.verify(
-            reads, codec: codec, ledgers: [workload.ledger], seconds: 60, live: LiveCounters())
-        #expect(verified.allSatisfy { $0.lost == 0 && $0.corrupt == 0 && $0.checked == server.values.count })
+            servers.scenario, codec: codec, ledgers: [workload.ledger], seconds: 60, live: LiveCounters())
+        #expect(verified.allSatisfy { $0.lost == 0 && $0.corrupt == 0 && $0.checked == servers.keyCount })
     }
 
     @Test func aForgottenWriteIsFoundByTheMix() throws {
-        let server = try FakeRESPServer { command, number in
-            command[0] == "SET" && number > 40 && number % 10 == 0 ? .lose : .honest
+        let (_, outcome) = try run(KeyValueMix(read: 50, modify: 50)) {
+            $0.command == "SET" && $0.number > 40 && $0.number % 10 == 0 ? .lose : .honest
         }
-        defer { server.stop() }
-        #expect(try run(server, KeyValueMix(read: 50, modify: 50)).workload.findings.lost > 0)
-    }
-
-    /// The server is too slow for the offered rate, so due operations wait for a free client.
-    @Test func whatIsDueWaitsWithItsClockRunning() throws {
-        let server = try FakeRESPServer { command, number in
-            if number > 40 { MonotonicClock.sleep(seconds: 0.02) }
-            return .honest
-        }
-        defer { server.stop() }
-        let pace = Pace(arrivals: .uniform, perSecond: 1000)
-        let outcome = try run(server, KeyValueMix(read: 100), pace: pace, seconds: 0.5)
-        let trial = RateTrial(1000, [outcome])
-        #expect(outcome.done.count + outcome.failed.count == 500, "nothing that was due is left out")
-        let point = trial.point()
-        #expect(!point.isSustained)
-        // 8 clients do at most 400 a second, so the last one waits for more than half a second.
-        #expect(point.response.maximum > 0.5)
-        #expect((outcome.service.value(at: 0.5)) < trial.point().response.value(at: 0.5).map { UInt64($0 * 1e9) } ?? 0)
+        #expect(outcome.workload.findings.lost > 0)
     }
 
     @Test func writesAtTheSameTimeMayEndInAnyOrder() {

@@ -13,6 +13,8 @@ package struct KeyValuePlan: Sendable {
     package var warmupSeconds: Double
     var windowSeconds: Double
     package var seed: UInt64
+    /// The clock and the sockets.
+    package var host: any LoopHost = SystemHost()
 
     package init(
         endpoints: [SocketAddress], target: String, clients: Int, threads: Int, warmupSeconds: Double,
@@ -34,8 +36,10 @@ package struct KeyValuePlan: Sendable {
     }
 
     package func loop(_ clients: Range<Int>) -> ClosedLoopPlan {
-        ClosedLoopPlan(
+        var plan = ClosedLoopPlan(
             endpoints: endpoints, clients: clients, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
+        plan.host = host
+        return plan
     }
 }
 

@@ -2,29 +2,37 @@
 import Base
 import Glibc
 import LabKit
+import TestSupport
 import Testing
 
 @testable import LabCluster
 @testable import LoadCore
 
 @Suite(.serialized) struct FaultProxyTests {
-    /// A proxy between two ends: node 0 calls node 1.
+    /// Milliseconds; only a test that hangs waits this long.
+    private static let waitMax: Int32 = 100_000
+
+    /// A proxy between two ends: node 0 calls node 1. Node 2 calls itself, to learn when the proxy has seen a change.
     private final class Ends {
         let proxy: FaultProxy
         let client: Int32
         private(set) var server: Int32 = -1
         private let listener: Int32
         private let listen: SocketAddress
+        private let probe: ProxyLink
         private var others: [Int32] = []
 
         init(cutFirst: LinkCut? = nil) throws {
-            let ports = try FreePorts.find(1, seed: UInt64(getpid()) &* 31)
+            let ports = [UInt16(try freePort()), UInt16(try freePort())]
             let target = try SocketAddress(host: "127.0.0.1", port: ports[0])
             listen = try SocketAddress(host: "127.77.1.2", port: ports[0])
+            probe = ProxyLink(
+                from: 2, to: 2, listen: try SocketAddress(host: "127.77.3.3", port: ports[1]),
+                target: try SocketAddress(host: "127.0.0.1", port: ports[1]))
             listener = target.listen()
             try #require(listener >= 0)
             proxy = try FaultProxy(
-                [ProxyLink(from: 0, to: 1, listen: listen, target: target)], nodes: 2, seed: 1)
+                [ProxyLink(from: 0, to: 1, listen: listen, target: target), probe], nodes: 3, seed: 1)
             if let cutFirst { proxy.cut(from: 1, to: 0, cutFirst) }
             client = listen.beginConnect()
             try #require(client >= 0)
@@ -36,7 +44,7 @@ import Testing
             for descriptor in [client, server, listener] + others where descriptor >= 0 { close(descriptor) }
         }
 
-        func accept(milliseconds: Int32 = 2000) -> Bool {
+        func accept(milliseconds: Int32 = waitMax) -> Bool {
             guard wait(listener, milliseconds) else { return false }
             server = Glibc.accept(listener, nil, nil)
             return server >= 0
@@ -50,12 +58,13 @@ import Testing
             return socket
         }
 
-        /// Waits until the proxy has read `bytes` bytes from node 0.
-        func waitUntilRead(_ bytes: UInt64) {
-            let deadline = MonotonicClock.now() + 10_000_000_000
-            while proxy.bytesSent[0][1] < bytes, MonotonicClock.now() < deadline {
-                MonotonicClock.sleep(seconds: 0.001)
-            }
+        /// Waits until the proxy has accepted the connections so far and obeys its newest rules. It has done both when
+        /// it puts a new connection through.
+        func waitForProxy() throws {
+            let listener = probe.target.listen()
+            try #require(listener >= 0)
+            others += [listener, probe.listen.beginConnect()]
+            try #require(wait(listener, waitMax))
         }
 
         /// Bytes that were sent and not acknowledged (SIOCOUTQ).
@@ -75,7 +84,7 @@ import Testing
         }
 
         /// Returns the received text: nil on a time-out or an error, empty at the end of the stream.
-        func receive(_ socket: Int32, milliseconds: Int32 = 2000) -> String? {
+        func receive(_ socket: Int32, milliseconds: Int32 = waitMax) -> String? {
             guard wait(socket, milliseconds) else { return nil }
             var bytes = [UInt8](repeating: 0, count: 256)
             let count = recv(socket, &bytes, bytes.count, 0)
@@ -83,7 +92,7 @@ import Testing
         }
     }
 
-    /// Milliseconds; long enough for a byte to cross a link that is not blocked.
+    /// Milliseconds; how long a blocked link is watched. A slow machine can hide a fault here, but not invent one.
     private let quiet: Int32 = 60
 
     @Test func bytesPassBothWaysAndSoDoesTheEnd() throws {
@@ -128,7 +137,7 @@ import Testing
         var text = ""
         while text.count < 2, let more = ends.receive(ends.server), !more.isEmpty { text += more }
         #expect(text == "ab")
-        #expect(MonotonicClock.now() - start >= 45_000_000)
+        #expect(MonotonicClock.now() - start >= 50_000_000)
     }
 
     @Test func aResetEndsBothSides() throws {
@@ -145,34 +154,35 @@ import Testing
         let ends = try Ends()
         ends.send("x", from: ends.client)
         #expect(ends.receive(ends.server) == "x")
+        try eventually("the byte is acknowledged") { ends.unacknowledged(ends.client) == 0 }
         ends.proxy.cut(from: 0, to: 1, .blackHole)
         ends.proxy.cut(from: 1, to: 0, .blackHole)
-        MonotonicClock.sleep(seconds: 0.3)
+        try ends.waitForProxy()
         ends.send("late", from: ends.client)
         ends.send("too", from: ends.server)
         #expect(ends.receive(ends.server, milliseconds: 4 * quiet) == nil)
         #expect(ends.unacknowledged(ends.client) == 4 && ends.unacknowledged(ends.server) == 3)
         ends.proxy.heal()
-        #expect(ends.receive(ends.server, milliseconds: 10_000) == "late")
-        #expect(ends.receive(ends.client, milliseconds: 10_000) == "too")
+        #expect(ends.receive(ends.server) == "late")
+        #expect(ends.receive(ends.client) == "too")
     }
 
     @Test func anAttemptToConnectIntoABlackHoleHangs() throws {
         let ends = try Ends()
         ends.proxy.cut(from: 0, to: 1, .blackHole)
-        MonotonicClock.sleep(seconds: 0.3)
+        try ends.waitForProxy()
         let next = try ends.connect()
         #expect(!ends.wait(next, 2 * quiet, for: POLLOUT), "neither made nor refused")
         ends.proxy.heal()
-        #expect(ends.wait(next, 10_000, for: POLLOUT), "its first packet is sent again")
-        #expect(ends.accept(milliseconds: 10_000))
+        #expect(ends.wait(next, Self.waitMax, for: POLLOUT), "its first packet is sent again")
+        #expect(ends.accept())
         ends.send("hello", from: next)
         #expect(ends.receive(ends.server) == "hello")
     }
 
     @Test func aCallerThatGaveUpIsNotPutThrough() throws {
         let ends = try Ends(cutFirst: .held)
-        MonotonicClock.sleep(seconds: 0.05)
+        try ends.waitForProxy()
         shutdown(ends.client, Int32(SHUT_RDWR))
         ends.proxy.heal()
         #expect(!ends.accept(milliseconds: 2 * quiet))
@@ -202,7 +212,7 @@ import Testing
         #expect(ends.receive(ends.server) == "seven b")
         ends.send("two", from: ends.server)
         #expect(ends.receive(ends.client) == "two")
-        #expect(ends.proxy.bytesSent == [[0, 7], [3, 0]])
+        #expect(ends.proxy.bytesSent == [[0, 7, 0], [3, 0, 0], [0, 0, 0]])
     }
 
     @Test func aLineThatLosesAndIsUnevenKeepsTheOrder() throws {
@@ -217,10 +227,10 @@ import Testing
         let letters = (0..<20).map { String(Character(UnicodeScalar(UInt8(97 + $0)))) }
         for (number, letter) in letters.enumerated() {
             ends.send(letter, from: ends.client)
-            ends.waitUntilRead(UInt64(number + 1))
+            try eventually("the proxy has read the letter") { ends.proxy.bytesSent[0][1] > number }
         }
         var text = ""
-        while text.count < letters.count, let more = ends.receive(ends.server, milliseconds: 10_000), !more.isEmpty {
+        while text.count < letters.count, let more = ends.receive(ends.server), !more.isEmpty {
             text += more
         }
         #expect(text == letters.joined())

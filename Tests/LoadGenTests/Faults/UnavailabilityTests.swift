@@ -1,8 +1,6 @@
 // A fault that blocks writes for longer than its bound makes the run invalid. The verdict, the table, the checks and
 // the metrics all report it.
-import Base
 import LabKit
-import Synchronization
 import Testing
 
 @testable import LabCluster
@@ -166,28 +164,17 @@ import Testing
 
     /// A service that answers nobody for longer than the bound, under the load that chaos runs.
     @Test func aServiceThatStandsStillMakesARunInvalid() throws {
-        let isStanding = Atomic<Bool>(false)
-        let server = try FakeRESPServer { _, _ in
-            while isStanding.load(ordering: .relaxed) { MonotonicClock.sleep(seconds: 0.005) }
-            return .honest
-        }
-        defer { server.stop() }
+        let bound = UInt64(UnavailabilityBound.electionSeconds * 1e9)
+        let standstill = milliseconds(300)..<milliseconds(500) + bound
+        let servers = try SimulatedServers(
+            .init(answerTime: { standstill.contains($0.time) ? standstill.upperBound : $0.time + milliseconds(1) }))
         let control = OpenLoopControl()
-        let started = MonotonicClock.now()
-        let plan = OpenLoopPlan(
-            endpoints: [server.address], connectionsPerEndpoint: 4, writesPerSecond: 200, keys: 0..<100_000)
-        let load = OpenLoopThread(
-            plan, codec: KeyValueCodec(seed: 3, valueBytes: 32), control: control, live: LiveCounters())
-        MonotonicClock.sleep(seconds: 0.3)
-        let from = MonotonicClock.now()
-        isStanding.store(true, ordering: .relaxed)
-        MonotonicClock.sleep(seconds: UnavailabilityBound.electionSeconds + 0.2)
-        isStanding.store(false, ordering: .relaxed)
-        let until = MonotonicClock.now()
-        MonotonicClock.sleep(seconds: 0.3)
-        let observedUntil = MonotonicClock.now()
+        _ = try OpenLoop.run(
+            servers.openLoop(writes: 500, perSecond: 200, connections: 4),
+            codec: KeyValueCodec(seed: 3, valueBytes: 32), control: control, live: LiveCounters())
+        let (started, observedUntil) = (SimulatedServers.start, servers.now())
+        let (from, until) = (started + standstill.lowerBound, started + standstill.upperBound)
         let acknowledged = control.acknowledgements(since: started).map(\.completed)
-        _ = try load.finish()
         let span = FaultSpan(
             fault: .kill, target: .leader, nodes: ["node1"], from: from, until: until, recovered: until)
         var result = ChaosResult(seed: 1)
@@ -197,6 +184,6 @@ import Testing
         #expect(!report.valid)
         #expect(ConsoleReport.render(report, files: []).contains("EXCEEDED"))
         let unavailable = try #require(result.events[0].unavailable)
-        #expect(unavailable.seconds >= UnavailabilityBound.electionSeconds)
+        #expect(unavailable.seconds == 1.7, "from the fault at 300 ms to the answers at 2 s")
     }
 }

@@ -4,6 +4,7 @@ import Foundation
 import LabKit
 import SwiftProtobuf
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import LabComparison
@@ -12,7 +13,7 @@ import Testing
 
 /// Each call takes an eighth of a second.
 private final class TimedStore: Sendable {
-    private let time = Atomic<UInt64>(0)
+    private let clock = ManualClock()
     private let values = Mutex<[Data: Data]>([:])
 
     /// Runs one client: half a second of warm-up, then a window of one second.
@@ -22,12 +23,12 @@ private final class TimedStore: Sendable {
     ) async throws -> ClosedLoopOutcome<Workload> {
         let plan = ClosedLoopPlan(
             endpoints: [], clients: 0..<1, warmupSeconds: 0.5, windowSeconds: 1, giveUpSeconds: 600)
-        let loop = CallLoop(plan, workload) { self.time.load(ordering: .relaxed) }
+        let loop = CallLoop(plan, workload, clock: clock)
         return try await loop.run { try change(self.answer($0)) }
     }
 
     private func answer(_ request: KeyRequest) -> KeyAnswer {
-        time.add(125_000_000, ordering: .relaxed)
+        clock.advance(by: .milliseconds(125))
         switch request {
         case .put(let key, let value):
             values.withLock { $0[key] = value }
@@ -67,14 +68,19 @@ private final class TimedStore: Sendable {
         #expect(outcome.firstError == "full" && outcome.counts.unknown == 1)
     }
 
-    @Test func aCallWithoutAnAnswerIsGivenUp() async throws {
-        let plan = ClosedLoopPlan(
-            endpoints: [], clients: 0..<1, warmupSeconds: 0, windowSeconds: 0.001, giveUpSeconds: 0)
-        let outcome = try await CallLoop(plan, writer, clock: { 0 }).run { _ in
-            try await Task.sleep(for: .seconds(3600))
+    /// Warm-up, window and the time to give up take 1, 2 and 4 s.
+    @Test(arguments: [6999, 7000]) func aCallWithoutAnAnswerIsGivenUp(milliseconds: Int) async throws {
+        let plan = ClosedLoopPlan(endpoints: [], clients: 0..<1, warmupSeconds: 1, windowSeconds: 2, giveUpSeconds: 4)
+        let clock = ManualClock()
+        let outcome = try await CallLoop(plan, writer, clock: clock).run { _ in
+            while clock.wakeUps.isEmpty { try await Task.sleep(for: .milliseconds(1)) }
+            #expect(clock.wakeUps == [.seconds(7)])
+            clock.advance(to: .milliseconds(milliseconds))
+            // If the loop's timer has fired, it cancels this sleep.
+            if clock.wakeUps.isEmpty { try await Task.sleep(for: .seconds(100)) }
             return .stored
         }
-        #expect(outcome.firstError == "no answer within 0 s")
+        #expect(outcome.firstError == (milliseconds < 7000 ? nil : "no answer within 4 s"))
     }
 
     @Test func messagesOfEtcd() throws {

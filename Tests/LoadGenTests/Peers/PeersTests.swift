@@ -133,13 +133,17 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
 }
 
 @Suite struct PeerLoadTests {
-    private let load = PeerLoad(warmupSeconds: 0.05, windowSeconds: 0.2)
+    private func load(_ servers: SimulatedServers) -> PeerLoad {
+        var load = PeerLoad(warmupSeconds: 0.05, windowSeconds: 0.125)
+        load.host = servers
+        return load
+    }
 
+    /// Each of 64 clients gets an answer every 10 ms: 13 in the window.
     @Test func figuresOfAKeyValueServer() throws {
-        let server = try FakeRESPServer()
-        defer { server.stop() }
-        let figures = try load.keyValue(server.address, by: RESPDriver(), seed: 5)
-        #expect(figures.count == 4 && figures.allSatisfy { $0 > 0 })
+        let servers = try SimulatedServers()
+        let figures = try load(servers).keyValue(servers.endpoints[0], by: RESPDriver(), seed: 5)
+        #expect(figures == [6656, 10, 6656, 10])
     }
 
     /// Ends as the closed loop does after an UNKNOWN reply or a broken connection: with a count, but no message.
@@ -156,30 +160,26 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     }
 
     @Test func unknownOutcomesFail() throws {
-        let server = try FakeRESPServer()
-        defer { server.stop() }
+        let server = try SimulatedServers()
         #expect(throws: LoadGenError.failed("an operation ended with an UNKNOWN reply or a broken connection")) {
-            try load.keyValue(server.address, by: UnknownOutcomeDriver(), seed: 5)
+            try load(server).keyValue(server.endpoints[0], by: UnknownOutcomeDriver(), seed: 5)
         }
     }
 
     @Test func aLoadWithoutAcknowledgedWritesFails() throws {
-        let server = try FakeRESPServer()
-        defer { server.stop() }
+        let server = try SimulatedServers()
         #expect(throws: LoadGenError.failed("too few writes were acknowledged to measure reads")) {
-            try load.keyValue(server.address, by: UnknownOutcomeDriver(count: 0), seed: 5)
+            try load(server).keyValue(server.endpoints[0], by: UnknownOutcomeDriver(count: 0), seed: 5)
         }
     }
 
     /// A server that answers wrongly must not get a result, however fast it is.
     @Test func lostWritesAndErrorsFail() throws {
-        let liar = try FakeRESPServer { command, _ in command[0] == "SET" ? .lose : .honest }
-        defer { liar.stop() }
-        #expect(throws: LoadGenError.self) { try load.keyValue(liar.address, by: RESPDriver(), seed: 5) }
-        let refuser = try FakeRESPServer { _, _ in .text("-ERR full\r\n") }
-        defer { refuser.stop() }
+        let liar = try SimulatedServers { $0.command == "SET" ? .lose : .honest }
+        #expect(throws: LoadGenError.self) { try load(liar).keyValue(liar.endpoints[0], by: RESPDriver(), seed: 5) }
+        let refuser = try SimulatedServers { _ in .text("-ERR full\r\n") }
         #expect(throws: LoadGenError.failed("ERR full")) {
-            try load.append(refuser.address) { _ in .redisAppend("events", record: [1, 2]) }
+            try load(refuser).append(refuser.endpoints[0]) { _ in .redisAppend("events", record: [1, 2]) }
         }
     }
 }

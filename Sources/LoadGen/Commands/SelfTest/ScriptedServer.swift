@@ -99,7 +99,8 @@ private struct ScriptedServerLoop: ~Copyable {
     mutating func step() {
         let now = MonotonicClock.now()
         sendDue(now)
-        guard poller.wait(until: min(answers.first?.due ?? .max, now + Self.stepNanoseconds)) else { return }
+        let deadline = min(answers.first?.due ?? .max, now + Self.stepNanoseconds)
+        guard poller.wait(until: deadline, on: SystemHost()) else { return }
         let arrival = MonotonicClock.now()
         if poller.isReady(ScriptedServer.connectionsMax) { accept() }
         for slot in clients.indices where poller.isReady(slot) { receive(slot, arrival) }

@@ -9,6 +9,8 @@ import LoadCore
 struct PeerLoad: Sendable {
     var warmupSeconds: Double
     var windowSeconds: Double
+    /// The clock and the sockets of the closed loops.
+    var host: any LoopHost = SystemHost()
 
     static let clients = 64
     static let valueBytes = 256
@@ -61,10 +63,12 @@ struct PeerLoad: Sendable {
     }
 
     private func plan(_ endpoint: SocketAddress, seed: UInt64) -> KeyValuePlan {
-        KeyValuePlan(
+        var plan = KeyValuePlan(
             endpoints: [endpoint], target: "the leader", clients: Self.clients,
             threads: max(1, ProcessInfo.processInfo.activeProcessorCount / 2), warmupSeconds: warmupSeconds,
             windowSeconds: windowSeconds, seed: seed)
+        plan.host = host
+        return plan
     }
 
     private func run<Workload: ClosedLoopWorkload>(

@@ -10,17 +10,22 @@ final class CallLoop<Workload: ClosedLoopWorkload>: Sendable {
     typealias Call = @Sendable (KeyRequest) async throws -> KeyAnswer
 
     private let plan: ClosedLoopPlan
-    private let clock: @Sendable () -> UInt64
+    /// Nanoseconds, counted on from those of MonotonicClock at the loop's start.
+    private let now: @Sendable () -> UInt64
+    private let sleepUntilGivingUp: @Sendable () async throws -> Void
     private let state: Mutex<CallState<Workload>>
 
-    /// - Parameter clock: tells nanoseconds.
-    init(
-        _ plan: ClosedLoopPlan, _ workload: Workload, clock: @escaping @Sendable () -> UInt64 = { MonotonicClock.now() }
-    ) {
+    init(_ plan: ClosedLoopPlan, _ workload: Workload, clock: some Clock<Duration> = ContinuousClock()) {
         precondition(plan.pace == nil, "calls make a closed loop only")
         self.plan = plan
-        self.clock = clock
-        let start = clock() + UInt64(plan.warmupSeconds * 1e9)
+        let (begun, origin) = (clock.now, MonotonicClock.now())
+        now = {
+            let (seconds, attoseconds) = begun.duration(to: clock.now).components
+            return origin + UInt64(seconds * 1_000_000_000 + attoseconds / 1_000_000_000)
+        }
+        let end = begun.advanced(by: .seconds(plan.warmupSeconds + plan.windowSeconds + plan.giveUpSeconds))
+        sleepUntilGivingUp = { try await clock.sleep(until: end, tolerance: nil) }
+        let start = origin + UInt64(plan.warmupSeconds * 1e9)
         let window = start..<start + UInt64(plan.windowSeconds * 1e9)
         state = Mutex(CallState(outcome: ClosedLoopOutcome(workload: workload, window: window)))
     }
@@ -30,9 +35,8 @@ final class CallLoop<Workload: ClosedLoopWorkload>: Sendable {
     func run(_ call: @escaping Call) async throws(LoadGenError) -> ClosedLoopOutcome<Workload> {
         let tasks = plan.clients.map { client in Task { await self.serve(client, call) } }
         // One timer for all: a deadline on each call would cost both sides processor time.
-        let seconds = plan.warmupSeconds + plan.windowSeconds + plan.giveUpSeconds
         let timer = Task {
-            try await Task.sleep(for: .seconds(seconds))
+            try await sleepUntilGivingUp()
             for task in tasks { task.cancel() }
         }
         for task in tasks { await task.value }
@@ -45,12 +49,12 @@ final class CallLoop<Workload: ClosedLoopWorkload>: Sendable {
 
     private func serve(_ client: Int, _ call: Call) async {
         while !isInterrupted {
-            let begun = clock()
+            let begun = now()
             guard let request = state.withLock({ $0.begin(client, at: begun) }) else { return }
             do {
                 let answer = try await call(request)
-                let now = clock()
-                state.withLock { $0.complete(client, answer, begun: begun, at: now) }
+                let ended = now()
+                state.withLock { $0.complete(client, answer, begun: begun, at: ended) }
             } catch {
                 let reason =
                     Task.isCancelled ? "no answer within \(NumberText.fixed(plan.giveUpSeconds, 0)) s" : "\(error)"

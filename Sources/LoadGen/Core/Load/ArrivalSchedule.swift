@@ -13,7 +13,7 @@ package enum Arrivals: Hashable, Sendable {
 
 /// When the operations of an open loop are due, one after the other.
 package struct ArrivalSchedule: Sendable {
-    /// When the next operation is due, in nanoseconds of MonotonicClock.
+    /// When the next operation is due, in nanoseconds of the clock that gave `start`.
     package var due: UInt64 { start + UInt64(offset) }
     private let start: UInt64
     private let spacing: Double

@@ -57,6 +57,8 @@ package struct ClosedLoopPlan: Sendable {
     package var endsWhenInterrupted: Bool
     /// Nil when each client goes on as soon as it has its answer.
     package var pace: Pace?
+    /// The clock and the sockets.
+    package var host: any LoopHost = SystemHost()
 
     package init(
         endpoints: [SocketAddress], clients: Range<Int>, warmupSeconds: Double, windowSeconds: Double,
@@ -86,7 +88,7 @@ package struct ClosedLoopOutcome<Workload: ClosedLoopWorkload>: Sendable {
     package var failed: [Acknowledgement] = []
     /// The delay from an operation's due time until an idle client started it.
     package var lateness = LatencyHistogram()
-    /// The measured part, in nanoseconds of MonotonicClock.
+    /// The measured part, in nanoseconds of the host's clock.
     package var window: Range<UInt64> = 0..<0
 }
 
@@ -135,11 +137,12 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         self.live = live
         outcome = ClosedLoopOutcome(workload: workload)
         clients = plan.clients.map { Client(endpoint: $0 % plan.endpoints.count) }
-        connections = ConnectionSet(plan.clients.map { _ in RESPConnection(requestBytesMax: workload.requestBytesMax) })
+        connections = ConnectionSet(
+            plan.clients.map { _ in RESPConnection(requestBytesMax: workload.requestBytesMax) }, host: plan.host)
     }
 
     private mutating func run() throws(LoadGenError) {
-        let start = MonotonicClock.now()
+        let start = plan.host.now()
         windowStart = start + UInt64(plan.warmupSeconds * 1e9)
         windowEnd = windowStart + UInt64(plan.windowSeconds * 1e9)
         let drainEnd = windowEnd + UInt64(plan.giveUpSeconds * 1e9)
@@ -150,7 +153,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         }
         var nextTick = start
         while true {
-            let now = MonotonicClock.now()
+            let now = plan.host.now()
             if now >= nextTick {
                 nextTick = now + ClosedLoop.tickNanoseconds
                 tick(now)
@@ -164,7 +167,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
             let wake = resume(now)
             step(until: min(nextTick, wake))
         }
-        let end = MonotonicClock.now()
+        let end = plan.host.now()
         for slot in clients.indices {
             if clients[slot].begun > 0 {
                 giveUp(slot)
@@ -182,7 +185,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
     /// Handles the sockets that are ready.
     private mutating func step(until deadline: UInt64) {
         guard connections.wait(until: deadline) else { return }
-        let now = MonotonicClock.now()
+        let now = plan.host.now()
         for slot in clients.indices where connections.isReady(slot) {
             handle(slot, now)
         }
@@ -274,7 +277,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         if clients[slot].begun == 0 {
             guard !outcome.workload.isExhausted, mayBegin(slot, now) else { return }
             outcome.workload.begin(client)
-            clients[slot].begun = MonotonicClock.now()
+            clients[slot].begun = plan.host.now()
         }
         clients[slot].isSent = true
         connections[slot].compose { outcome.workload.compose(client, into: $0) }
@@ -344,7 +347,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         outstanding -= 1
         let due = clients[slot].due
         clients[slot].due = 0
-        if due > 0 { outcome.failed.append(Acknowledgement(due: due, completed: max(due, MonotonicClock.now()))) }
+        if due > 0 { outcome.failed.append(Acknowledgement(due: due, completed: max(due, plan.host.now()))) }
         if mayBeApplied {
             outcome.counts.unknown += 1
             unshown.unknown += 1

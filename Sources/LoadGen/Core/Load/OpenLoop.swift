@@ -17,6 +17,8 @@ package struct OpenLoopPlan: Sendable {
     package var attemptSeconds: Double
     /// Keys that may be used, one for each write.
     package var keys: Range<UInt32>
+    /// The clock and the sockets.
+    package var host: any LoopHost = SystemHost()
 
     package init(
         endpoints: [SocketAddress], connectionsPerEndpoint: Int = OpenLoopPlan.connectionsPerEndpointDefault,
@@ -35,7 +37,7 @@ package struct OpenLoopPlan: Sendable {
     package static let connectionsPerEndpointDefault = 32
 }
 
-/// When an operation was due and when it ended, in nanoseconds of MonotonicClock. Also used for failed operations.
+/// When an operation was due and when it ended, in nanoseconds of the host's clock. Also used for failed operations.
 package struct Acknowledgement: Hashable, Sendable {
     package var due: UInt64
     package var completed: UInt64
@@ -176,16 +178,16 @@ struct OpenLoop: ~Copyable {
         idle = plan.endpoints.map { _ in [] }
         let requestBytes = KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes
         connections = ConnectionSet(
-            (0..<count).map { _ in RESPConnection(requestBytesMax: requestBytes, incomingBytes: 512) })
+            (0..<count).map { _ in RESPConnection(requestBytesMax: requestBytes, incomingBytes: 512) }, host: plan.host)
     }
 
     private mutating func run() throws(LoadGenError) {
-        let start = MonotonicClock.now()
+        let start = plan.host.now()
         var schedule = ArrivalSchedule(plan.arrivals, perSecond: plan.writesPerSecond, start: start)
         for slot in links.indices { connect(slot, start) }
         var nextTick = start
         while true {
-            let now = MonotonicClock.now()
+            let now = plan.host.now()
             let isStopping = control.isStopping || nextKey == plan.keys.upperBound
             if isStopping, planned.first == nil, retries.isEmpty, underWay == 0 { break }
             if now >= nextTick {
@@ -272,7 +274,7 @@ struct OpenLoop: ~Copyable {
 
     private mutating func step(until deadline: UInt64) {
         guard connections.wait(until: deadline) else { return }
-        let now = MonotonicClock.now()
+        let now = plan.host.now()
         for slot in links.indices where connections.isReady(slot) {
             handle(slot, now)
         }

@@ -16,9 +16,11 @@ struct ConnectionSet: ~Copyable {
 
     private let connections: [RESPConnection]
     private let poller: Poller
+    private let host: any LoopHost
 
-    init(_ connections: [RESPConnection]) {
+    init(_ connections: [RESPConnection], host: any LoopHost) {
         self.connections = connections
+        self.host = host
         poller = Poller(slots: connections.count)
     }
 
@@ -27,7 +29,7 @@ struct ConnectionSet: ~Copyable {
     /// Begins to connect. False when that failed at once.
     func connect(_ slot: Int, to address: SocketAddress) -> Bool {
         let connection = connections[slot]
-        guard connection.connect(to: address) else { return false }
+        guard connection.connect(to: address, on: host) else { return false }
         poller.watch(slot, connection.descriptor, wantsWrite: true)
         return true
     }
@@ -46,7 +48,7 @@ struct ConnectionSet: ~Copyable {
     }
 
     /// Blocks until a socket is ready or `deadline` has come. Returns whether any is ready.
-    func wait(until deadline: UInt64) -> Bool { poller.wait(until: deadline) }
+    func wait(until deadline: UInt64) -> Bool { poller.wait(until: deadline, on: host) }
 
     /// After `wait(until:)`: whether `handle(_:)` has something to do.
     func isReady(_ slot: Int) -> Bool { poller.isReady(slot) }

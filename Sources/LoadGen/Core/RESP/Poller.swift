@@ -60,9 +60,13 @@ package struct Poller: ~Copyable {
         slots[slot] = Slot()
     }
 
-    /// Blocks until a watched socket is ready (or broken) or `deadline` has come, in nanoseconds of MonotonicClock.
+    /// Blocks until a watched socket is ready (or broken) or `deadline` has come, in nanoseconds of the host's clock.
     /// - Returns: whether any is ready; ask `isReady` which.
-    package func wait(until deadline: UInt64) -> Bool {
+    package func wait(until deadline: UInt64, on host: any LoopHost) -> Bool {
+        host.wait(until: deadline) { poll(nanoseconds: $0) }
+    }
+
+    private func poll(nanoseconds rest: UInt64) -> Bool {
         var highest: Int32 = -1
         for slot in slots { highest = max(highest, slot.descriptor) }
         let words = Int(highest + 64) / 64
@@ -74,8 +78,6 @@ package struct Poller: ~Copyable {
             readable.insert(slot.descriptor)
             if slot.wantsWrite { writable.insert(slot.descriptor) }
         }
-        let now = MonotonicClock.now()
-        let rest = deadline > now ? deadline - now : 0
         var timeout = timespec(tv_sec: Int(rest / 1_000_000_000), tv_nsec: Int(rest % 1_000_000_000))
         let count = pselect(highest + 1, readable.pointer, writable.pointer, nil, &timeout, nil)
         if count > 0 { return true }

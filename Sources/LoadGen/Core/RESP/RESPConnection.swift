@@ -43,11 +43,11 @@ final class RESPConnection {
     }
 
     /// Begins to connect. False when that failed at once, or when the credentials may not be sent to `address`.
-    func connect(to address: SocketAddress) -> Bool {
+    func connect(to address: SocketAddress, on host: any LoopHost) -> Bool {
         close()
         guard access.mayConnect(to: address) else { return false }
         self.address = address
-        descriptor = address.beginConnect()
+        descriptor = host.beginConnect(to: address)
         state = descriptor >= 0 ? .connecting : .closed
         return descriptor >= 0
     }
