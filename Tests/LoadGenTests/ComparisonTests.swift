@@ -52,7 +52,7 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
         for side in kind.sides(executable: "LoadGen") {
             for measurement in Measurement.all(for: kind) {
                 let line = measurement.arguments(side, .quick, folder: "/data", seed: 7)
-                let command = try LoadGenCommand.parseAsRoot(line)
+                let command = try LoadGenCommand.parseSubcommand(line)
                 switch command {
                 case let command as DiskCommand: try command.check()
                 case let command as StorageCommand: _ = try command.plan()

@@ -83,9 +83,8 @@ import Testing
         let help = LoadGenCommand.helpMessage(for: SuiteCommand.self)
         let words = help.split { " \n,<>[]()".contains($0) }.filter { $0.hasPrefix("--") }.map(String.init)
         #expect(words.contains("--security"))
-        for word in words {
-            #expect(SingleDash.normalise([String(word.dropFirst())], for: LoadGenCommand.self) == [word])
-        }
+        let options = words.map { $0 + "=1" }
+        #expect(SingleDash.normalise(options.map { String($0.dropFirst()) }, for: LoadGenCommand.self) == options)
         let arguments = SingleDash.normalise(["-quick", "-seed=3", "-name", "-x"], for: LoadGenCommand.self)
         #expect(arguments == ["--quick", "--seed=3", "--name", "-x"])
         let compare = SingleDash.normalise(["compare", "backends", "-blocks", "6"], for: LoadGenCommand.self)

@@ -10,14 +10,14 @@ import Testing
 
 @Suite struct SuiteCommandTests {
     private func stages(_ line: String...) throws -> [LabRun.Stage] {
-        let command = try #require(try LoadGenCommand.parseAsRoot(line) as? SuiteCommand)
+        let command = try #require(try LoadGenCommand.parseSubcommand(line) as? SuiteCommand)
         return try command.stages(line)
     }
 
     @Test(arguments: ["full", "failover", "endurance"]) func eachRunIsACommandOfLoadGen(suite: String) throws {
         for options in [[], ["--quick", "--nodes", "5", "--name", suite]] {
             let line = ["suite", suite] + options
-            let command = try #require(try LoadGenCommand.parseAsRoot(line) as? SuiteCommand)
+            let command = try #require(try LoadGenCommand.parseSubcommand(line) as? SuiteCommand)
             let stages = try command.stages(line)
             #expect(!stages.isEmpty)
             for (command, line) in stages {
@@ -31,7 +31,7 @@ import Testing
     @Test func storageTakesItsOwnOptions() throws {
         for isQuick in [true, false] {
             for line in SuiteCommand.storageLines(isQuick: isQuick) {
-                _ = try #require(try LoadGenCommand.parseAsRoot(line) as? StorageCommand).plan()
+                _ = try #require(try LoadGenCommand.parseSubcommand(line) as? StorageCommand).plan()
             }
         }
         #expect(throws: LoadGenError.self) {

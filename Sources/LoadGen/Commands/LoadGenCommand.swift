@@ -27,6 +27,15 @@ struct LoadGenCommand: ParsableCommand {
             VerifyCommand.self, MergeCommand.self, ReproduceCommand.self, GroupMemberCommand.self,
         ],
         defaultSubcommand: SuiteCommand.self)
+
+    /// As `parseAsRoot(_:)`, but starts from the subcommand that the line names. Each time, the parser inspects every
+    /// command below the one that it starts from, which is slow in a debug build.
+    static func parseSubcommand(_ line: [String]) throws -> any ParsableCommand {
+        guard let named = configuration.subcommands.first(where: { $0.configuration.commandName == line.first }) else {
+            return try parseAsRoot(line)
+        }
+        return try named.parseAsRoot(Array(line.dropFirst()))
+    }
 }
 
 /// A command that runs the lab.

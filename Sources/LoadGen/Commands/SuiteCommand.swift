@@ -69,7 +69,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
 
     private static func parse(_ line: [String]) throws(LoadGenError) -> any ParsableCommand {
         do {
-            return try LoadGenCommand.parseAsRoot(line)
+            return try LoadGenCommand.parseSubcommand(line)
         } catch {
             throw .usage("\(line.prefix(2).joined(separator: " ")): \(LoadGenCommand.message(for: error))")
         }

@@ -50,7 +50,7 @@ import Testing
     @Test func faultsAreChosenByName() throws {
         func plan(_ words: [String]) throws -> SuitePlan {
             let line = SingleDash.normalise(["chaos"] + words, for: LoadGenCommand.self)
-            let command = try #require(try LoadGenCommand.parseAsRoot(line) as? ChaosCommand)
+            let command = try #require(try LoadGenCommand.parseSubcommand(line) as? ChaosCommand)
             var plan = try command.options.plan(.chaos, command: [])
             try command.adjust(&plan)
             return plan

@@ -202,14 +202,14 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         for group in StorageGroup.all {
             let line = group.arguments(size, isStrata: true, folder: "/data", seed: 7)
             let command = try #require(
-                try LoadGenCommand.parseAsRoot(StorageCommand.normalise(line)) as? StorageCommand)
+                try LoadGenCommand.parseSubcommand(StorageCommand.normalise(line)) as? StorageCommand)
             let plan = try command.plan()
             #expect(plan.writes == (group.isSynced ? 10 : 1000 * group.times), "\(group.name)")
             #expect(Set(group.counted).isSubset(of: group.verbs))
         }
         for pair in DiskPair.all {
             let line = pair.arguments(.quick, folder: "/data", seed: 7)
-            try #require(try LoadGenCommand.parseAsRoot(line) as? DiskCommand).check()
+            try #require(try LoadGenCommand.parseSubcommand(line) as? DiskCommand).check()
         }
     }
 

@@ -15,7 +15,7 @@ import Testing
 struct StorageCommandTests {
     private func parse(_ line: String) throws -> StorageCommand {
         let arguments = StorageCommand.normalise(line.split(separator: " ").map(String.init))
-        return try #require(try LoadGenCommand.parseAsRoot(arguments) as? StorageCommand)
+        return try #require(try LoadGenCommand.parseSubcommand(arguments) as? StorageCommand)
     }
 
     @Test func spellingsOfDbBenchAreTaken() throws {
@@ -94,7 +94,7 @@ struct StorageRunTests {
 
     private func plan(_ line: String) throws -> StoragePlan {
         let arguments = StorageCommand.normalise(line.split(separator: " ").map(String.init))
-        return try #require(try LoadGenCommand.parseAsRoot(arguments) as? StorageCommand).plan()
+        return try #require(try LoadGenCommand.parseSubcommand(arguments) as? StorageCommand).plan()
     }
 
     @Test func whatIsWrittenIsFoundAgainAlsoAfterReopening() throws {
