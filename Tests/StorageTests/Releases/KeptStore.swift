@@ -36,6 +36,7 @@ struct KeptStore: CustomTestStringConvertible {
         options.store.lsm.allocator = .system
         options.store.lsm.memtableBytes = LSMOptions.memtableBytesMin
         options.store.lsm.sealedMemtablesMax = 1
+        options.store.lsm.memoryBudgetBytes = 256 << 10
         options.store.hashLog.allocator = .system
         options.store.hashLog.fileBytes = 8 << 10
         return options
