@@ -51,7 +51,8 @@ extension StandaloneStore {
     /// Writes a batch, and returns the sequence of its first operation.
     @available(*, deprecated, message: "pass a WriteDurability; .none is now as durable as .process")
     @discardableResult
-    @_disfavoredOverload  // `.process` and `.power` exist in both types, and must choose the current one
+    // `.process` and `.power` exist in both types, and must choose the current one.
+    @_disfavoredOverload
     public func write(_ batch: WriteBatch, durability: Durability) throws(StorageError) -> UInt64 {
         try write(batch, durability: durability == .power ? WriteDurability.power : .process)
     }
