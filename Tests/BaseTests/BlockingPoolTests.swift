@@ -29,7 +29,7 @@ import Testing
             isStarted.signal()
             mayGo.wait()
         }
-        #expect(isStarted.wait(timeout: .now() + 10) == .success)
+        #expect(isStarted.wait(timeout: .now() + 60) == .success)
         do {
             let held = Held()
             watch.held = held
@@ -38,7 +38,7 @@ import Testing
         pool.run { witness.sawIt.store(watch.held != nil, ordering: .relaxed) }
         pool.run { isDone.signal() }
         mayGo.signal()
-        #expect(isDone.wait(timeout: .now() + 10) == .success)
+        #expect(isDone.wait(timeout: .now() + 60) == .success)
         let sawIt = witness.sawIt.load(ordering: .relaxed)
         #expect(!sawIt)
     }

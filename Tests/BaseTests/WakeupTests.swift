@@ -9,18 +9,27 @@ import Testing
     private final class Ball: Sendable {
         let (there, back) = (Wakeup(), Wakeup())
         let turn = Atomic<Int>(0)
+        let expiredSleeps = Atomic<Int>(0)
+
+        /// Sleeps until the turn is `number`. Returns false once 30 sleeps have run out: a machine that stalls for a
+        /// second explains a few of them, and lost wake-ups explain more.
+        func isWoken(for number: Int, by wakeup: Wakeup) -> Bool {
+            while turn.load(ordering: .acquiring) != number, expiredSleeps.load(ordering: .relaxed) < 30 {
+                let begun = MonotonicClock.now()
+                wakeup.sleep(nanoseconds: Wakeup.nanosecondsMax)
+                if MonotonicClock.now() - begun >= Wakeup.nanosecondsMax { expiredSleeps.add(1, ordering: .relaxed) }
+            }
+            return turn.load(ordering: .acquiring) == number
+        }
     }
 
-    /// Two threads pass a counter back and forth. Each lost wake-up would cost a full sleep.
-    @Test func noWakeUpIsLost() {
+    /// Two threads pass a counter back and forth.
+    @Test func noWakeUpIsLost() throws {
         let ball = Ball()
         let rounds = 20_000
-        let begun = MonotonicClock.now()
         let other = WorkerThread(name: "ball") {
             for round in 0..<rounds {
-                while ball.turn.load(ordering: .acquiring) != 2 * round + 1 {
-                    ball.there.sleep(nanoseconds: 1_000_000_000)
-                }
+                guard ball.isWoken(for: 2 * round + 1, by: ball.there) else { return }
                 ball.turn.store(2 * round + 2, ordering: .releasing)
                 ball.back.wake()
             }
@@ -28,11 +37,9 @@ import Testing
         for round in 0..<rounds {
             ball.turn.store(2 * round + 1, ordering: .releasing)
             ball.there.wake()
-            while ball.turn.load(ordering: .acquiring) != 2 * round + 2 { ball.back.sleep(nanoseconds: 1_000_000_000) }
+            try #require(ball.isWoken(for: 2 * round + 2, by: ball.back), "round \(round)")
         }
-        #expect(other.join(seconds: 10))
-        let nanoseconds = (MonotonicClock.now() - begun) / UInt64(rounds)
-        print("a hand-over there and back: \(nanoseconds) ns")
+        #expect(other.join(seconds: 60))
     }
 
     @Test func wakeUpsOfOneSleepAreOne() {

@@ -133,9 +133,9 @@ import Testing
         #expect(Self.decode(Self.encode(.want(twice.reversed()))) == nil)
     }
 
-    @Test func aFormatThatIsNoTextIsRefused() {
+    @Test func aFormatThatIsNoTextIsRefused() throws {
         var bytes = Self.encode(.offer(term: 4, Self.manifest))
-        guard let place = bytes.firstRange(of: Array("lsm".utf8))?.lowerBound else { return }
+        let place = try #require(bytes.firstRange(of: Array("lsm".utf8))).lowerBound
         bytes[place] = 0xff
         #expect(Self.decode(bytes) == nil)
     }

@@ -85,7 +85,10 @@ import Testing
         try bench.apply(bench.classicJoin("old", instance: "i"))
         try bench.apply(sync("old", 1, ["old": "x"]))
         // Reuse the old join, so that the protocols and their metadata stay the same.
-        guard case .classicJoin(var join) = bench.classicJoin("old", instance: "i") else { return }
+        guard case .classicJoin(var join) = bench.classicJoin("old", instance: "i") else {
+            Issue.record("the bench made no classic join")
+            return
+        }
         join.memberID = "new"
         join.isNew = true
         try bench.apply(.classicJoin(join))

@@ -85,7 +85,10 @@ import Testing
         var bench = GroupBench()
         let all = try bench.join("m1", assignor: "range").assignment
         try bench.apply(bench.commit("m1", epoch: 1, [all[0]]))
-        guard case .classicJoin(var join) = bench.classicJoin("m1") else { return }
+        guard case .classicJoin(var join) = bench.classicJoin("m1") else {
+            Issue.record("the bench made no classic join")
+            return
+        }
         join.group = "classic"
         try bench.apply(.classicJoin(join))
         let limits = bench.coordinator.limits

@@ -171,7 +171,8 @@ private struct GroupSimulation {
             for place in consumers.indices.reversed() { try heartbeat(of: place, isLost: false, isSlow: false) }
         }
         try check()
-        guard let group = bench.coordinator.group("g"), !consumers.isEmpty else { return }
+        guard !consumers.isEmpty else { return }
+        let group = try #require(bench.coordinator.group("g"), "seed \(seed): consumers without a group")
         try #require(group.state == .stable, "seed \(seed)")
         try bench.restart()
     }

@@ -103,7 +103,10 @@ import Testing
         let third = bench.commit(nil, epoch: -1, partitions(10, 1..<3))
         #expect(refusal { () throws(GroupError) in try bench.apply(third) }?.code == 44)
         let again = bench.commit(nil, epoch: -1, partitions(10, 0..<2), offset: 6)
-        guard case .commitOffsets(var commit) = again else { return }
+        guard case .commitOffsets(var commit) = again else {
+            Issue.record("\(again) is no commit")
+            return
+        }
         for (retention, end) in [(50, 50), (20, 20), (nil, 10)] as [(UInt64?, UInt64)] {
             commit.retentionMs = retention
             try bench.apply(.commitOffsets(commit))

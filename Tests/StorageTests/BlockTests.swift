@@ -92,6 +92,7 @@ import Testing
         for seed in 1...8 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
             let block = Self.build(Self.entries(&random, spread: 1 << 30))
+            var accepted = 0
             for _ in 0..<150 {
                 var broken = block
                 if random.below(4) == 0 { broken.removeLast(random.below(broken.count)) }
@@ -104,6 +105,7 @@ import Testing
                 let key = random.key()
                 broken.withUnsafeBytes { buffer in
                     guard let view = BlockView(buffer) else { return }
+                    accepted += 1
                     var sum = 0
                     for row in 0..<view.count {
                         sum &+= view.suffix(row).reduce(0) { $0 &+ Int($1) } &+ view.value(row).count
@@ -115,6 +117,7 @@ import Testing
                     withExtendedLifetime(sum) {}
                 }
             }
+            #expect((1..<150).contains(accepted), "seed \(seed): some blocks are read, and some refused")
         }
     }
 
