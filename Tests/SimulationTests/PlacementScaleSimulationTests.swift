@@ -1,14 +1,14 @@
 // Many partitions on many nodes while members change under load: one joins, one is lost for good, and one crashes in
 // the middle of the moves. In the end every node holds and leads its share, and no acknowledged record is missing.
-// Takes minutes, and therefore runs on demand only: `STRATA_PLACEMENT_PARTITIONS=1000`.
+// Takes minutes, and therefore runs in the long tier only. STRATA_PLACEMENT_PARTITIONS sets another size.
 import Cluster
 import Foundation
 import Testing
 
 private let partitions =
-    ProcessInfo.processInfo.environment["STRATA_PLACEMENT_PARTITIONS"].flatMap { UInt32($0) } ?? 0
+    ProcessInfo.processInfo.environment["STRATA_PLACEMENT_PARTITIONS"].flatMap { UInt32($0) } ?? 1000
 
-@Suite(.enabled(if: partitions > 0, "set STRATA_PLACEMENT_PARTITIONS=1000"))
+@Suite(.enabled(if: ProcessInfo.processInfo.environment["TEST_TIER"] == "long", "set TEST_TIER=long"))
 struct PlacementScaleSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
