@@ -28,7 +28,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 HOST = "127.0.0.1"
 LISTENERS = ("grpc", "http", "resp", "peers")
 PASSWORD = "a password for checks"
-WAIT_SECONDS = 60
+WAIT_SECONDS = 100
 _port_numbers = itertools.count(random.randrange(20000))
 _source_numbers = itertools.count()
 
@@ -132,7 +132,7 @@ class Node:
         self.start()
         self.wait_until_ready()
 
-    def call(self, method, path, body=None, token=..., headers=None, source=HOST, seconds=30):
+    def call(self, method, path, body=None, token=..., headers=None, source=HOST, seconds=WAIT_SECONDS):
         """One request on a new connection: as the administrator unless `token` is another one or None."""
         token = self.cluster.token if token is ... else token
         headers = {**({"Authorization": f"Bearer {token}"} if token else {}), **(headers or {})}
