@@ -405,10 +405,14 @@ let package = Package(
             ],
             path: "Tests/InterfaceTests", exclude: ["full-run.json"], swiftSettings: settings),
         tests("StoredDataTests", ["Server", "LoadGen", "StrataClient", "StrataProtocol", "TestSupport"] + grpc),
-        tests("LongTests", ["Server", "StrataClient", "TestSupport"]),
         tests(
             "ClusterProcessTests",
-            ["Base", "Server", "LoadGen", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
+            [
+                "Server", "LoadGen", "FileIO", "LabCluster", "LabKit", "LoadCore", "PosixIO", "SegmentedLog",
+                "StrataClient", "TestSupport",
+            ]),
+        tests("TimeBoundTests", ["Base", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
+        tests("LongTests", ["Server", "LoadGen", "StrataClient", "TestSupport"]),
     ]
 )
 

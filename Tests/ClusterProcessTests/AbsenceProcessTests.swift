@@ -22,10 +22,10 @@ extension ProcessTests {
             #expect(result.status == 0, "\(result.errors)")
         }
 
-        /// The records that a consumer reads through one node within three seconds.
+        /// The records that a consumer reads through one node; none if it is refused.
         private func records(_ node: TestNode, _ cluster: TestCluster) throws -> [String] {
             let result = try Program.shell(
-                "timeout 3 Server consume --topic tt --from-beginning --endpoint :\(node.grpc) || true",
+                "Server consume --topic tt --from-beginning --exit-at-end --endpoint :\(node.grpc)",
                 folder: cluster.folder.path)
             return result.output.split(separator: "\n").map(String.init)
         }
@@ -113,17 +113,18 @@ extension ProcessTests {
             try FileManager.default.removeItem(atPath: path(n2, "tt-0"))
             try n2.start()
             try n3.start()
-            usleep(3_000_000)
-            // With or without a leader, offset 1 must not be assigned again.
+            try cluster.waitForLeader()
+            try eventually("n2 has noticed its loss: \(n2.log)") { n2.log.contains("tt-0") }
+            // The command waits for a leader until its own time-out. Offset 1 must not be assigned again.
             let answer = try Program.shell(
-                "timeout 8 Server produce --topic tt --message wrong --endpoint :\(n3.grpc)",
+                "Server produce --topic tt --message wrong --endpoint :\(n3.grpc)",
                 folder: cluster.folder.path)
             #expect(!answer.output.contains("tt-0 @ 1"), "\(answer.output)")
             try n1.start()
-            try eventually("the six records are there", seconds: 30) {
+            try eventually("the six records are there") {
                 Array(try records(n1, cluster).prefix(6)) == ["first"] + (0..<5).map { "m\($0)" }
             }
-            try eventually("n2 has them again", seconds: 30) {
+            try eventually("n2 has them again") {
                 Array(try records(n2, cluster).prefix(6)) == ["first"] + (0..<5).map { "m\($0)" }
             }
             #expect(n2.log.contains("tt-0"), "it says what it lost")
@@ -162,7 +163,7 @@ extension ProcessTests {
             let node = cluster.nodes[0]
             try create(node, cluster)
             #expect(try produce("a", node, cluster).status == 0)
-            usleep(1_500_000)
+            try node.waitForSeal(of: "tt-0")
             try node.kill()
             let file = try segment(node, "tt-0")
             var bytes = try Data(contentsOf: URL(fileURLWithPath: file))
@@ -187,7 +188,7 @@ extension ProcessTests {
             let node = cluster.nodes[0]
             try create(node, cluster)
             for message in ["a", "b", "c"] { #expect(try produce(message, node, cluster).status == 0) }
-            usleep(3_000_000)
+            try node.waitForSeal(of: "tt-0")
             try node.kill()
             let file = try segment(node, "tt-0")
             let dump = try Program.shell("Server storage dump log \(file)", folder: cluster.folder.path).output
@@ -217,12 +218,12 @@ extension ProcessTests {
             let good = try Data(contentsOf: URL(fileURLWithPath: file))
             try flip(file, fromEndOfData: 48 + 5)
             try node.start()
-            let result = try #require(try node.program?.wait(seconds: 20))
+            let result = try #require(try node.program?.wait())
             #expect(result.status != 0 && result.errors.contains("controller"), "\(result.errors.suffix(1000))")
             try good.write(to: URL(fileURLWithPath: file))
             try node.start()
             try cluster.waitForLeader()
-            #expect(try records(node, cluster) == ["a"])
+            try eventually("the record is there") { try records(node, cluster) == ["a"] }
         }
 
         /// Regression: short logs look alike, and one restored into the wrong folder was served as another topic.
@@ -284,7 +285,7 @@ extension ProcessTests {
             try FileManager.default.removeItem(atPath: path(node, file))
             #expect(try verify(node, cluster).status != 0)
             try node.start()
-            let result = try #require(try node.program?.wait(seconds: 20))
+            let result = try #require(try node.program?.wait())
             let name = try #require(file.split(separator: "/").last?.split(separator: ".").first)
             #expect(result.status != 0 && result.errors.contains(name), "\(result.errors.suffix(1000))")
             try kept.write(to: URL(fileURLWithPath: path(node, file)))
@@ -299,7 +300,7 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             let (n1, n2, n3) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            #expect(try n1.set("a", "old") == 200)
+            try n1.put("a", "old")
             try n2.stopWell()
             _ = try Program.shell("cp -r node2 copy", folder: cluster.folder.path)
             try n2.start()
@@ -340,7 +341,7 @@ extension ProcessTests {
             defer { try? copy.kill() }
             try eventually("the copy hears why") { copy.log.contains("copies of one data folder") }
             #expect(try copy.set("a", "b") == 503)
-            #expect(try n1.set("a", "b") == 200)
+            try n1.put("a", "b")
             try n3.kill()
             try eventually("the member itself still counts") { try n1.set("a", "c") == 200 }
         }
@@ -356,7 +357,7 @@ extension ProcessTests {
                 try Program.shell("Server cluster \(line) --endpoint :\(node.http)", folder: cluster.folder.path)
             }
             let (n1, n2, n3) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            #expect(try n1.set("a", "b") == 200)
+            try n1.put("a", "b")
             let n4 = try TestNode(name: "node4", folder: cluster.folder.path)
             n4.peers = cluster.nodes.map(\.grpc)
             n4.extraArguments = ["--join"]
@@ -371,20 +372,18 @@ extension ProcessTests {
                 try command("status", n1).output.split(separator: "\n")
                     .contains { $0.hasPrefix("node4") && $0.contains(" 2/2 ") && $0.hasSuffix("0/2") }
             }
-            try n3.kill()
+            try cluster.kill(n3, noticedBy: n1)
             let removed = try command("remove node3", n1)
             #expect(removed.status == 0, "\(removed.errors)")
             try eventually("node3 is no member any more") { try !command("status", n1).output.contains("node3") }
-            #expect(try n1.set("c", "d") == 200)
+            try n1.put("c", "d")
             for node in [n1, n2, n4] { try node.kill() }
             // The members are now node1, node2 and node4.
             for node in [n2, n4] { try node.start() }
-            let begun = ContinuousClock.now
-            try eventually("two of the three new members have a leader", seconds: 15) {
+            try eventually("two of the three new members have a leader") {
                 let names = Set(try [n2, n4].map { try $0.status()["leader"] as? String ?? "" })
                 return names.count == 1 && !names.contains("")
             }
-            print("a leader after \(ContinuousClock.now - begun)")
             #expect(try n2.get("c") == "d")
         }
     }

@@ -78,7 +78,7 @@ extension ProcessTests {
             #expect(partitions.count == 4)
             _ = FileManager.default.createFile(atPath: "\(folder)/done", contents: nil)
             let written = writer.stop().acknowledged
-            try ingest.wait(seconds: 20)
+            try ingest.wait()
 
             // Under load: the backup holds a prefix of the writes, with all that were acknowledged before it began.
             let busy = try restore("busy", as: "busy1", in: folder)

@@ -1,14 +1,18 @@
-// Short runs of `LoadGen chaos`: a few faults from a fixed seed, under load.
+// Short runs of LoadGen that inject faults and check the data. Without `--strict`, LoadGen prints the time that a
+// cluster was unavailable, but its exit status does not depend on it.
 import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite struct ChaosTests {
+        /// A run is many waits, each with a deadline of its own.
+        private static let runSecondsMax = 3 * waitSecondsMax
+
         @Test func aClusterComesOutOfAFewFaultsWhole() throws {
             let folder = try TemporaryFolder()
             let result = try Program.shell(
-                "LoadGen chaos --duration 3 --no-write --debug-ok --seed 1 2>&1", folder: folder.path, seconds: 90
-            )
+                "LoadGen chaos --duration 3 --no-write --debug-ok --seed 1 2>&1", folder: folder.path,
+                seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
             #expect(result.output.contains("linearizable: yes"), "\(result.output)")
             #expect(result.output.contains(" reads: no anomaly"), "\(result.output)")
@@ -21,11 +25,19 @@ extension ProcessTests {
             let result = try Program.shell(
                 "LoadGen chaos --duration 6 --no-write --debug-ok --seed 3 --faults "
                     + "clock-back,partition-closed,pause 2>&1",
-                folder: folder.path, seconds: 120
-            )
+                folder: folder.path, seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
             #expect(result.output.contains("unavailability: longest time"), "\(result.output)")
             #expect(result.output.contains(": 0 lost, 0 corrupt"), "\(result.output)")
+        }
+
+        @Test func partitionsFindLeadersAfterAKillAndARestart() throws {
+            let folder = try TemporaryFolder()
+            let result = try Program.shell(
+                "LoadGen partitions --partitions 60 --duration 0.5 --no-write --debug-ok 2>&1", folder: folder.path,
+                seconds: Self.runSecondsMax)
+            #expect(result.status == 0, "\(result.output)")
+            #expect(result.output.contains("60 partitions took a record each"), "\(result.output)")
         }
     }
 }

@@ -21,24 +21,22 @@ extension ProcessTests {
             try clock.set(seconds: seconds)
             let file = "\(cluster.folder.path)/value"
             try Data(repeating: 0x61, count: 900 << 10).write(to: URL(fileURLWithPath: file))
-            let begun = ContinuousClock.now
             // 147 MB is more than the two memtables at which writes used to be refused permanently. A slow disk may
             // cause a brief refusal.
             let load = try Program.shell(
                 """
                 put() {
-                  (printf '{"key":"k%s","value":"' $1; cat value; printf '"}') |
-                    curl -s -m 10 -o /dev/null -w '%{http_code}' -H 'Content-Type: application/json' \\
-                    --data-binary @- localhost:\(node.http)/set
+                  (printf '*3\\r\\n$3\\r\\nSET\\r\\n$4\\r\\nk%s\\r\\n$\(900 << 10)\\r\\n' $1
+                    cat value; printf '\\r\\n') |
+                    nc -N localhost \(node.resp) | tr -d '\\r'
                 }
-                for i in $(seq 160); do
-                  (for try in $(seq 20); do code=$(put $i); [ "$code" = 503 ] || break; sleep 1; done; echo $code) &
+                for i in $(seq 101 260); do
+                  (while reply=$(put $i); [[ $reply =~ ^-(TRYAGAIN|UNKNOWN) ]]; do sleep 0.1; done; echo $reply) &
                   [ $((i % 4)) = 0 ] && wait
                 done; wait
-                """, folder: cluster.folder.path, seconds: 120)
+                """, folder: cluster.folder.path)
             let answers = load.output.split(separator: "\n")
-            #expect(answers.count { $0 == "200" } == 160, "\(Set(answers)) \(node.log.suffix(1000))")
-            print("147 MB with the clock set by \(seconds) s: \(ContinuousClock.now - begun)")
+            #expect(answers.count { $0 == "+OK" } == 160, "\(Set(answers)) \(node.log.suffix(1000))")
             let tables = try FileManager.default.subpathsOfDirectory(atPath: "\(cluster.folder.path)/\(node.name)")
                 .filter { $0.hasSuffix(".sst") }
             #expect(!tables.isEmpty, "no memtable was written out")
@@ -53,21 +51,23 @@ extension ProcessTests {
                 node.environment = clocks[clocks.count - 1].environment
             }
             try cluster.start()
-            #expect(try cluster.nodes[0].set("before", "it") == 200)
+            try cluster.nodes[0].put("before", "it")
             for (clock, seconds) in zip(clocks, [-3600.0, 3600, -86_400]) { try clock.set(seconds: seconds) }
-            // Long enough for heartbeats and lease renewals, and for idle groups to fall asleep.
-            usleep(3_000_000)
+            try cluster.nodes[0].put("wakes", "it")
+            // Heartbeats and timers go on until the idle groups fall asleep.
+            try eventually("all groups sleep") {
+                try cluster.nodes.allSatisfy { try $0.metric("strata_groups_awake") == 0 }
+            }
             let leader = try cluster.waitForLeader()
-            #expect(try leader.set("after", "it") == 200)
+            try leader.put("after", "it")
             try leader.kill()
             let others = cluster.nodes.filter { $0 !== leader }
-            let begun = ContinuousClock.now
-            try eventually("the others have a leader", seconds: 5) {
+            // A timer on the wall clock would take an hour or more.
+            try eventually("the others have a leader") {
                 let names = try others.map { try $0.status()["leader"] as? String ?? "" }
                 return names.allSatisfy { $0 != "" && $0 != leader.name && $0 == names[0] }
             }
-            print("a leader after \(ContinuousClock.now - begun)")
-            #expect(try others[0].set("later", "it") == 200)
+            try others[0].put("later", "it")
             #expect(try others[1].get("after") == "it")
             for node in others {
                 let result = try #require(try node.stop())

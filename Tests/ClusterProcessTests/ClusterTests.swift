@@ -10,7 +10,7 @@ extension ProcessTests {
             let cluster = try TestCluster()
             try cluster.start()
             for (number, node) in cluster.nodes.enumerated() {
-                #expect(try node.setAgainIfUnknown("key\(number)", "value\(number)") == 200)
+                try node.put("key\(number)", "value\(number)")
             }
             for node in cluster.nodes {
                 for number in cluster.nodes.indices { #expect(try node.get("key\(number)") == "value\(number)") }
@@ -49,12 +49,15 @@ extension ProcessTests {
             for node in cluster.nodes { node.extraArguments = serverArguments }
             try cluster.start()
             for number in 0..<20 {
-                #expect(try cluster.nodes[number % 3].setAgainIfUnknown("k\(number)", "v\(number)") == 200)
+                try cluster.nodes[number % 3].put("k\(number)", "v\(number)")
             }
             let leader = try cluster.waitForLeader()
             try leader.kill()
             let survivors = cluster.nodes.filter { $0 !== leader }
-            #expect(try survivors[0].setAgainIfUnknown("after", "kill") == 200)
+            // A write waits for the election. It is refused only when its time-out of 5 s is over.
+            let asked = ContinuousClock.now
+            #expect(try survivors[0].set("after", "kill") != 503 || ContinuousClock.now - asked > .seconds(4))
+            try survivors[0].put("after", "kill")
             #expect(try survivors[1].get("after") == "kill")
             for number in 0..<20 { #expect(try survivors[number % 2].get("k\(number)") == "v\(number)") }
             try leader.start()
@@ -70,7 +73,7 @@ extension ProcessTests {
                 folder: cluster.folder.path)
             #expect(produced.status == 0, "\(produced.errors)")
             for number in 0..<20 {
-                #expect(try cluster.nodes[number % 3].setAgainIfUnknown("k\(number)", "v\(number)") == 200)
+                try cluster.nodes[number % 3].put("k\(number)", "v\(number)")
             }
             for node in cluster.nodes { try node.kill() }
             for node in cluster.nodes { try node.start() }
@@ -92,7 +95,7 @@ extension ProcessTests {
             var messages = ""
             for round in 0..<2 {
                 for number in 0..<20 {
-                    #expect(try cluster.nodes[number % 3].setAgainIfUnknown("k\(round)-\(number)", "v\(number)") == 200)
+                    try cluster.nodes[number % 3].put("k\(round)-\(number)", "v\(number)")
                 }
                 let produced = try Program.shell(
                     "Server produce --topic t --message m\(round) \(endpoint)", folder: folder)
@@ -127,36 +130,30 @@ extension ProcessTests {
                 return victim.program?.isRunning == false
             }
             #expect(victim.log.contains("fault sync-failure=40"), "\(victim.log)")
-            #expect(try others[0].setAgainIfUnknown("after", "it") == 200)
+            try others[0].put("after", "it")
         }
 
-        /// Checks the messages, and the time from the first failed write to the exit of the process.
+        /// `TimeBounds` checks how soon it ends.
         @Test(arguments: [1, 3])
-        func aNodeWhoseDiskIsFullSaysSoAndEndsAtOnce(size: Int) throws {
+        func aNodeWhoseDiskIsFullSaysSoAndEnds(size: Int) throws {
             let cluster = try TestCluster(size: size)
             for node in cluster.nodes { node.extraArguments = ["--fault", "disk-control"] }
             try cluster.start()
             let victim = try cluster.waitForLeader()
-            #expect(try victim.setAgainIfUnknown("a", "b") == 200)
+            try victim.put("a", "b")
             let program = try #require(victim.program)
             let control = URL(fileURLWithPath: "\(cluster.folder.path)/\(victim.name)/disk-control")
             // An idle client that holds its connections open must not keep the node alive.
-            let idle = try Program.init(
-                "/bin/bash",
-                ["-c", "exec 3<>/dev/tcp/127.0.0.1/\(victim.http) 4<>/dev/tcp/127.0.0.1/\(victim.resp); sleep 20"],
-                folder: cluster.folder.path, name: "idle")
+            let idle = try victim.connectIdleClient()
             defer { idle.signal(SIGKILL) }
             try Data("full".utf8).write(to: control)
-            let start = ContinuousClock.now
             _ = try? victim.set("c", "d")
-            let ended = try program.wait(seconds: 10)
-            let took = ContinuousClock.now - start
+            let ended = try program.wait()
             #expect(ended.status == 1)
             #expect(
                 ended.errors.contains("the node ends") && ended.errors.contains("free some space"), "\(ended.errors)")
             #expect(ended.errors.contains("Server: the node's storage failed"), "\(ended.errors)")
-            #expect(took < .seconds(3), "it lived on for \(took)")
-            print("full disk, \(size) node(s): ended after \(took)")
+            #expect(idle.isRunning)
             try FileManager.default.removeItem(at: control)
             try victim.start()
             try eventually("it is back") { try victim.get("a") == "b" }
@@ -165,7 +162,7 @@ extension ProcessTests {
         @Test func sigtermEndsANodeCleanlyAndItsStateStays() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()
-            #expect(try cluster.nodes[0].setAgainIfUnknown("a", "b") == 200)
+            try cluster.nodes[0].put("a", "b")
             let result = try #require(try cluster.nodes[0].stop())
             #expect(result.status == 0, "\(result.errors)")
             try cluster.nodes[0].start()
@@ -188,10 +185,10 @@ extension ProcessTests {
             let stranger = try TestNode(name: "stranger", folder: cluster.folder.path)
             stranger.peers = [cluster.nodes[0].grpc, cluster.nodes[1].grpc]
             try stranger.start()
-            let result = try #require(try stranger.program?.wait(seconds: 20))
+            let result = try #require(try stranger.program?.wait())
             #expect(result.status == 1)
             #expect(result.errors.contains("stranger is not a member of cluster"), "\(result.errors)")
-            #expect(try cluster.nodes[2].setAgainIfUnknown("still", "fine") == 200)
+            try cluster.nodes[2].put("still", "fine")
         }
 
         @Test func aWipedNodeIsRefusedUnderItsOldName() throws {
@@ -201,7 +198,7 @@ extension ProcessTests {
             try node.kill()
             try FileManager.default.removeItem(atPath: "\(cluster.folder.path)/node3")
             try node.start()
-            let result = try #require(try node.program?.wait(seconds: 20))
+            let result = try #require(try node.program?.wait())
             #expect(result.status == 1)
             #expect(result.errors.contains("another data folder"), "\(result.errors)")
         }

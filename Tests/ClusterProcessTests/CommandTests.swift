@@ -12,11 +12,11 @@ extension ProcessTests {
 
         private func stop(_ program: Program) throws {
             program.signal(SIGTERM)
-            #expect(try program.wait(seconds: 10).status == 0)
+            #expect(try program.wait().status == 0)
         }
 
-        private func shell(_ line: String, _ folder: TemporaryFolder, seconds: Double = 30) throws -> String {
-            let result = try Program.shell(line, folder: folder.path, seconds: seconds)
+        private func shell(_ line: String, _ folder: TemporaryFolder) throws -> String {
+            let result = try Program.shell(line, folder: folder.path)
             #expect(result.status == 0, "\(line): \(result.errors)")
             return result.output
         }

@@ -13,7 +13,7 @@ extension ProcessTests {
             init(port: Int) throws {
                 descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
                 guard descriptor >= 0 else { throw TestFailure("the test itself has no descriptor left") }
-                var wait = timeval(tv_sec: 10, tv_usec: 0)
+                var wait = timeval(tv_sec: Int(waitSecondsMax), tv_usec: 0)
                 setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &wait, socklen_t(MemoryLayout<timeval>.size))
                 var address = sockaddr_in()
                 address.sin_family = sa_family_t(AF_INET)
@@ -55,10 +55,9 @@ extension ProcessTests {
             try eventually("HTTP and gRPC say so: \(node.log)") {
                 lines(node, "HTTP") == 1 && lines(node, "gRPC") == 1
             }
-            // After ten pauses no listener has logged again, and existing connections are served.
-            Thread.sleep(forTimeInterval: 1)
-            #expect(["RESP", "HTTP", "gRPC"].map { lines(node, $0) } == [1, 1, 1], "\(node.log)")
+            // Existing connections are served, and no listener has logged again.
             #expect(first.ask("SET k 1\r\n") == "+OK\r\n")
+            #expect(["RESP", "HTTP", "gRPC"].map { lines(node, $0) } == [1, 1, 1], "\(node.log)")
             withExtendedLifetime(crowd) {}
             crowd = []
             let answer = others[0].ask("GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -84,10 +83,9 @@ extension ProcessTests {
                 throw TestFailure("\(error) after \(crowd.count); the node says: \(node.log)")
             }
             try eventually("the listener says so: \(node.log)") { lines(node, "peer") == 1 }
-            Thread.sleep(forTimeInterval: 1)
-            #expect(lines(node, "peer") == 1, "\(node.log)")
             // Existing peer connections stay open, so the cluster serves requests.
-            #expect(try cluster.nodes[1].set("k", "1") == 200)
+            try cluster.nodes[1].put("k", "1")
+            #expect(lines(node, "peer") == 1, "\(node.log)")
             withExtendedLifetime(crowd) {}
             crowd = []
             // A restarted peer can connect again.

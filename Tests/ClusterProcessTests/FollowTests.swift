@@ -35,7 +35,7 @@ extension ProcessTests {
             try node.start()
             try cluster.waitForLeader()
             try produce(["c", "d"], at: node, in: folder)
-            let result = try consumer.wait(seconds: 20)
+            let result = try consumer.wait()
             #expect(result.status == 0 && result.output == "a\nb\nc\nd\n", "\(result.output)\(result.errors)")
         }
 
@@ -47,11 +47,11 @@ extension ProcessTests {
             let (node, folder) = (cluster.nodes[0], cluster.folder.path)
             try produce(["a"], at: node, in: folder)
             let command = "Server consume --topic t --from-beginning \(options) --endpoint :\(node.grpc)"
-            let full = try Program.shell("\(command) >/dev/full", folder: folder, seconds: 60)
+            let full = try Program.shell("\(command) >/dev/full", folder: folder)
             #expect(full.status == 1 && full.errors.contains("standard output can't be written"), "\(full)")
             try produce(["b"], at: node, in: folder)
             let gone = try Program.shell(
-                "\(command) | head -n 1; exit ${PIPESTATUS[0]}", folder: folder, seconds: 60)
+                "\(command) | head -n 1; exit ${PIPESTATUS[0]}", folder: folder)
             #expect(gone.status == 0 && gone.errors.isEmpty && gone.output.count == 2, "\(gone)")
         }
 
@@ -63,7 +63,7 @@ extension ProcessTests {
             let consumer = try follow(node, 4, in: folder)
             try eventually("what is there is read: \(consumer.errors)") { consumer.output == "a\n" }
             try node.stopWell()
-            let result = try consumer.wait(seconds: 30)
+            let result = try consumer.wait()
             #expect(result.status == 1 && result.output == "a\n")
             #expect(
                 result.errors.split(separator: "\n").count == 1 && result.errors.hasPrefix("Server: "),
@@ -85,7 +85,7 @@ extension ProcessTests {
             try eventually("what is there is read: \(consumer.errors)") { consumer.output == "a\n" }
             try leader.stopWell()
             try produce(["b", "c"], at: other, in: folder)
-            let result = try consumer.wait(seconds: 20)
+            let result = try consumer.wait()
             #expect(result.status == 0 && result.output == "a\nb\nc\n", "\(result.output)\(result.errors)")
         }
 

@@ -15,7 +15,9 @@ extension ProcessTests {
         @Test func noPartitionIsSharedAndNoOffsetGoesBack() async throws {
             let cluster = try TestCluster()
             try cluster.start()
-            let client = try StrataClient(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" })
+            var options = ClientOptions()
+            options.requestTimeout = .seconds(waitSecondsMax)
+            let client = try StrataClient(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" }, options: options)
             let crowd = Crowd(cluster, client)
             try await crowd.prepare(recordsPerPartition: 2_000 * Self.rounds)
             for _ in 0..<3 { try crowd.join() }
@@ -24,14 +26,12 @@ extension ProcessTests {
                 // Pause a member for longer than its session. It resumes unaware of the expiry.
                 let sleeper = crowd.first
                 sleeper.signal(SIGSTOP)
-                let asleep = Date()
                 // The coordinator dies while it assigns partitions to a new member.
-                try crowd.join()
-                usleep(300_000)
+                try await crowd.joinUntilKnown()
                 let coordinator = try await crowd.coordinator()
                 try coordinator.kill()
                 try coordinator.start()
-                usleep(UInt32(max(0, Crowd.sessionSeconds + 0.7 + asleep.timeIntervalSinceNow) * 1e6))
+                try crowd.settle("round \(round): the paused member loses its partitions", without: sleeper)
                 sleeper.signal(SIGCONT)
                 try crowd.settle("round \(round): after the coordinator's death")
 
@@ -52,7 +52,7 @@ extension ProcessTests {
 
     /// The members of one group.
     private final class Crowd {
-        static let sessionSeconds = 1.5
+        private static let sessionSeconds = 1.5
         private static let topic = "orders"
         /// Its coordinator is partition 14 of the internal topic: see Docs/Formats/consumer-groups.md.
         private static let group = "billing"
@@ -93,36 +93,46 @@ extension ProcessTests {
             all.append((name, program))
         }
 
+        /// Starts a member, and returns as soon as the coordinator knows a new one.
+        func joinUntilKnown() async throws {
+            let known = Set(try await client.describeGroup(Self.group).members.map(\.id))
+            try join()
+            let hasJoined = try await until {
+                try await client.describeGroup(Self.group).members.contains { !known.contains($0.id) }
+            }
+            try #require(hasJoined)
+        }
+
         /// The newest member dies.
         func kill() throws {
             let victim = living.removeLast()
             victim.signal(SIGKILL)
-            _ = try victim.wait(seconds: 5)
+            _ = try victim.wait()
         }
 
         /// The oldest member leaves.
         func leave() throws {
             let leaver = living.removeFirst()
             leaver.signal(SIGTERM)
-            _ = try leaver.wait(seconds: 10)
+            _ = try leaver.wait()
         }
 
         /// The node that leads the group's coordinator.
         func coordinator() async throws -> TestNode {
-            let deadline = ContinuousClock.now + .seconds(30)
-            while true {
+            var node: TestNode?
+            _ = try await until {
                 let topic = try await client.topics(["__consumer_groups"]).first
                 let leader = topic?.partitions.first { $0.partition == UInt32(Self.coordinatorNumber) }?.leader
-                if let node = cluster.nodes.first(where: { leader?.hasSuffix(":\($0.grpc)") == true }) { return node }
-                guard .now < deadline else { throw TestFailure("nobody leads \(String(describing: topic))") }
-                try await Task.sleep(for: .milliseconds(20))
+                node = cluster.nodes.first { leader?.hasSuffix(":\($0.grpc)") == true }
+                return node != nil
             }
+            return try #require(node, "nobody leads the coordinator's partition")
         }
 
         /// Waits until every partition has an owner and every member has some.
-        func settle(_ what: String) throws {
+        func settle(_ what: String, without paused: Program? = nil) throws {
             do {
-                try eventually(what, seconds: 30) { isSettled }
+                try eventually(what) { Self.isSettled(living.filter { $0 !== paused }) }
             } catch {
                 let members = living.map { "\(Self.newest($0.output)) \($0.errors)" }
                 let nodes = cluster.nodes.map { "\($0.name): \($0.log.suffix(2_000))" }
@@ -136,8 +146,8 @@ extension ProcessTests {
             return (lines.filter { !$0.hasPrefix("owns ") }.suffix(6) + lines.suffix(2)).joined(separator: "\n")
         }
 
-        private var isSettled: Bool {
-            let owned = living.map { program -> [UInt32] in
+        private static func isSettled(_ members: [Program]) -> Bool {
+            let owned = members.map { program -> [UInt32] in
                 let last = program.output.split(separator: "\n").last { $0.hasPrefix("owns ") }
                 guard let event = last.flatMap({ GroupEvent(line: $0) }), case .owns(let owned) = event.kind else {
                     return []
@@ -149,7 +159,7 @@ extension ProcessTests {
 
         /// Ends all members and reads their logs.
         func judge() async throws {
-            try eventually("there are commits to judge", seconds: 60) {
+            try eventually("there are commits to judge") {
                 all.flatMap { $0.program.output.split(separator: "\n") }.count { $0.hasPrefix("committed ") } > 20
             }
             while !living.isEmpty { try leave() }

@@ -60,12 +60,12 @@ extension ProcessTests {
                 "Server topics create t --partitions 4 --endpoint :\(node.grpc)", folder: folder)
             #expect(created.status == 0, "\(created.errors)")
             let consumers = try ["first", "second"].map { try consumer($0, at: node, in: folder) }
-            try eventually("both have partitions: \(consumers.map(\.errors))", seconds: 30) {
+            try eventually("both have partitions: \(consumers.map(\.errors))") {
                 let described = try Program.shell("Server groups describe g --endpoint :\(node.grpc)", folder: folder)
                 return described.output.contains("g  Stable  2 members")
             }
             try produce(0..<400, at: node, in: folder)
-            try eventually("everything is read", seconds: 20) {
+            try eventually("everything is read") {
                 try consumers.reduce(0) { try $0 + records(of: $1).count } == 400
             }
             let before = try consumers.map { try records(of: $0) }
@@ -75,17 +75,17 @@ extension ProcessTests {
 
             var known = try committed(at: node, in: folder)
             consumers[0].signal(SIGKILL)
-            _ = try consumers[0].wait(seconds: 5)
+            _ = try consumers[0].wait()
             try produce(400..<800, at: node, in: folder)
             let all = Set((0..<4).flatMap { partition in (0..<200).map { Seen(partition: partition, offset: $0) } })
-            try eventually("the other reads all partitions: \(consumers[1].errors)", seconds: 40) {
+            try eventually("the other reads all partitions: \(consumers[1].errors)") {
                 let now = try committed(at: node, in: folder)
                 for (partition, offset) in known { #expect(now[partition, default: 0] >= offset, "\(known) → \(now)") }
                 known = now
                 return try Set(records(of: consumers[1])).union(before[0]) == all
             }
             consumers[1].signal(SIGINT)
-            _ = try consumers[1].wait(seconds: 10)
+            _ = try consumers[1].wait()
             // A member that leaves has committed all that it printed.
             #expect(try committed(at: node, in: folder) == [0: 200, 1: 200, 2: 200, 3: 200])
             for (place, offset) in [

@@ -53,13 +53,12 @@ extension ProcessTests {
                 let names = Set(try left.map { try $0.status()["leader"] as? String ?? "" })
                 return names.count == 1 && names != [""] && names != ["node1"]
             }
-            try? eventually("keys are written", seconds: 60) { writer.acknowledged.count > 20 }
+            try eventually("keys are written") { writer.acknowledged.count > 20 }
             let written = writer.stop()
-            #expect(written.acknowledged.count > 20)
             for number in written.acknowledged { #expect(try left[number % 3].get("w\(number)") == "v\(number)") }
             // A removed node is told so whenever it starts again.
             try victim.start()
-            let again = try #require(try victim.program?.wait(seconds: 20))
+            let again = try #require(try victim.program?.wait())
             #expect(again.status == 1 && again.errors.contains("was removed from cluster"), "\(again.errors)")
             let consumed = try Program.shell(
                 "Server consume --topic t --from-beginning --max-messages 1 --endpoint :\(fourth.grpc)",
@@ -70,7 +69,7 @@ extension ProcessTests {
         @Test func aWipedNodeComesBackByRemoveAndAdd() throws {
             let cluster = try TestCluster()
             try cluster.start()
-            #expect(try cluster.nodes[0].setAgainIfUnknown("a", "b") == 200)
+            try cluster.nodes[0].put("a", "b")
             let node = cluster.nodes[2]
             try cluster.kill(node, noticedBy: cluster.nodes[0])
             try FileManager.default.removeItem(atPath: "\(cluster.folder.path)/node3")
@@ -89,17 +88,29 @@ extension ProcessTests {
             #expect(try node.get("a") == "b")
         }
 
+        /// A node gives its handover up after 200 ms without progress, which a busy machine can cause. Only such a stop
+        /// is repeated; `TimeBounds` allows none.
         @Test func aLeaderThatIsStoppedHandsOverFirst() throws {
             let cluster = try TestCluster()
+            for node in cluster.nodes { node.extraArguments = TestNode.steadyLeader }
             try cluster.start()
-            let leader = try cluster.waitForLeader()
-            let others = cluster.nodes.filter { $0 !== leader }
-            let writer = NumberedWriter(others)
-            let stopped = try #require(try leader.stop())
-            #expect(stopped.status == 0 && stopped.errors.contains("leads nothing any more"), "\(stopped.errors)")
-            let written = writer.stop()
-            #expect(written.failed == 0, "writes at the other nodes wait for the new leader, none fails")
-            for number in written.acknowledged { #expect(try others[number % 2].get("w\(number)") == "v\(number)") }
+            let deadline = ContinuousClock.now + .seconds(waitSecondsMax)
+            while true {
+                let leader = try cluster.waitForLeader()
+                let others = cluster.nodes.filter { $0 !== leader }
+                let writer = NumberedWriter(others)
+                try eventually("keys are written") { writer.acknowledged.count > 2 }
+                let stopped = try #require(try leader.stop())
+                let written = writer.stop()
+                #expect(stopped.status == 0, "\(stopped.errors)")
+                for number in written.acknowledged { #expect(try others[number % 2].get("w\(number)") == "v\(number)") }
+                if stopped.errors.contains("leads nothing any more") {
+                    #expect(written.failed == 0, "writes at the other nodes wait for the new leader, none fails")
+                    break
+                }
+                try #require(.now < deadline, "no handover was complete: \(stopped.errors)")
+                try leader.start()
+            }
         }
 
         /// The members' addresses by name, as the node's `/cluster` reports them.
@@ -119,7 +130,7 @@ extension ProcessTests {
             for node in cluster.nodes { node.extraArguments = ["--transport", transport] }
             try cluster.start()
             let (first, moved, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            #expect(try first.setAgainIfUnknown("before", "1") == 200)
+            try first.put("before", "1")
             _ = try moved.stop()
             let old = moved.grpc
             moved.grpc = try freePort()
@@ -163,7 +174,7 @@ extension ProcessTests {
         @Test func aWholeClusterComesBackAtNewAddresses() throws {
             let cluster = try TestCluster()
             try cluster.start()
-            #expect(try cluster.nodes[0].setAgainIfUnknown("a", "1") == 200)
+            try cluster.nodes[0].put("a", "1")
             for node in cluster.nodes { _ = try node.stop() }
             for node in cluster.nodes { node.grpc = try freePort() }
             for node in cluster.nodes { node.peers = cluster.nodes.filter { $0 !== node }.map(\.grpc) }
@@ -179,14 +190,14 @@ extension ProcessTests {
             for node in cluster.nodes { node.peers = [] }
             for node in cluster.nodes { try node.start() }
             try cluster.waitForLeader()
-            #expect(try cluster.nodes[2].setAgainIfUnknown("b", "2") == 200)
+            try cluster.nodes[2].put("b", "2")
         }
 
         @Test func twoMembersSwapTheirAddresses() throws {
             let cluster = try TestCluster()
             try cluster.start()
             let (first, second, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
-            #expect(try first.setAgainIfUnknown("a", "1") == 200)
+            try first.put("a", "1")
             _ = try second.stop()
             _ = try third.stop()
             (second.grpc, third.grpc) = (third.grpc, second.grpc)
@@ -198,7 +209,7 @@ extension ProcessTests {
                 try cluster.nodes.allSatisfy { try addresses(by: $0, cluster) == wanted }
             }
             for (number, node) in cluster.nodes.enumerated() {
-                #expect(try node.setAgainIfUnknown("k\(number)", "v") == 200)
+                try node.put("k\(number)", "v")
             }
             try first.kill()
             try eventually("the two that swapped are a quorum") { try second.set("b", "2") == 200 }

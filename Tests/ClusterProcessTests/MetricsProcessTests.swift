@@ -20,6 +20,9 @@ extension ProcessTests {
                     line.replacingOccurrences(of: "GRPC", with: "\(node.grpc)"), folder: folder)
                 #expect(result.status == 0, "\(line): \(result.errors)")
             }
+            try eventually("the partitions of the group's topic have leaders") {
+                try node.metric("strata_partitions_leaderless") == 0
+            }
             let metrics = try Program.shell(
                 "curl -s localhost:\(node.http)/metrics | tee metrics | promtool check metrics && cat metrics",
                 folder: folder)

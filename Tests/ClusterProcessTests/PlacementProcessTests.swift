@@ -68,14 +68,14 @@ extension ProcessTests {
 
             func expectMore() throws {
                 let before = acknowledged.count
-                try eventually("records are acknowledged: \(producer.errors)", seconds: 10) {
+                try eventually("records are acknowledged: \(producer.errors)") {
                     acknowledged.count > before + 20
                 }
             }
 
             func stop() throws -> [String] {
                 try FileManager.default.removeItem(atPath: "\(folder)/ingest")
-                let result = try producer.wait(seconds: 20)
+                let result = try producer.wait()
                 #expect(result.status == 0 && result.errors.isEmpty, "\(result.errors)")
                 return acknowledged
             }
@@ -102,7 +102,7 @@ extension ProcessTests {
         private func waitUntilEven(_ nodes: [TestNode], leaders: Bool, _ what: String) throws {
             var last: Spread?
             do {
-                try eventually(what, seconds: 40) {
+                try eventually(what) {
                     let spread = try Spread(nodes, replicas: 3)
                     last = spread
                     return spread.isSettled && Spread.isEven(spread.held, total: 36)

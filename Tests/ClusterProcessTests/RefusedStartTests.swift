@@ -7,7 +7,7 @@ extension ProcessTests {
     @Suite struct RefusedStartTests {
         private func refused(_ options: String, data: String, in folder: TemporaryFolder, says words: String) throws {
             let result = try Program.shell(
-                "Server --address :0 --http :0 --resp :0 --data \(data) \(options)", folder: folder.path, seconds: 20)
+                "Server --address :0 --http :0 --resp :0 --data \(data) \(options)", folder: folder.path)
             #expect(result.status == 1 && result.errors.contains(words), "\(options): \(result.errors)")
             #expect(result.errors.split(separator: "\n").count == 1, "\(result.errors)")
             #expect(!FileManager.default.fileExists(atPath: "\(folder.path)/\(data)"), "nothing is made")

@@ -1,6 +1,5 @@
 // Leaders send a returning follower less than 1.5 times the bytes that it lacks, and not one copy for each heartbeat
 // that waited in a socket.
-import Base
 import Foundation
 import LabKit
 import TestSupport
@@ -8,16 +7,29 @@ import Testing
 
 @testable import LabCluster
 
-/// Bytes that nodes have sent to one other node, from their metrics.
-private func sentBytes(to peer: String, by addresses: [String], in folder: String) throws -> Double {
-    var sum = 0.0
-    for address in addresses {
-        let text = try Program.shell("curl -s -m 5 '\(address)/metrics'", folder: folder).output
-        let name = "strata_peer_sent_bytes_total{peer=\"\(peer)\"} "
-        let line = text.split(separator: "\n").first { $0.hasPrefix(name) }
-        sum += try #require(line.flatMap { Double($0.dropFirst(name.count)) }, "no count for \(peer)")
+/// The sum of a sample over the metrics of nodes.
+private func total(_ sample: String, at addresses: [String], in folder: String) throws -> Double {
+    try addresses.reduce(0) { sum, address in
+        let text = try Program.shell("curl -s '\(address)/metrics'", folder: folder).output
+        let line = text.split(separator: "\n").first { $0.hasPrefix(sample + " ") }
+        guard let value = line.flatMap({ Double($0.dropFirst(sample.count + 1)) }) else {
+            throw TestFailure("\(address) has no \(sample)")
+        }
+        return sum + value
     }
-    return sum
+}
+
+/// Bytes that nodes have sent to one other node. They include heartbeats, a few kilobytes a second.
+private func sentBytes(to peer: String, by addresses: [String], in folder: String) throws -> Double {
+    try total("strata_peer_sent_bytes_total{peer=\"\(peer)\"}", at: addresses, in: folder)
+}
+
+/// Waits until a peer lacks nothing and the groups sleep, so that no more entries will be sent.
+private func waitUntilSettled(_ peer: String, by addresses: [String], in folder: String) throws {
+    try eventually("\(peer) has caught up and all groups sleep") {
+        try total("strata_follower_lag_entries{peer=\"\(peer)\"}", at: addresses, in: folder) == 0
+            && total("strata_groups_awake", at: addresses, in: folder) == 0
+    }
 }
 
 extension ProcessTests {
@@ -32,36 +44,33 @@ extension ProcessTests {
             let others = cluster.nodes.filter { $0 !== follower }.map { "localhost:\($0.http)" }
             func sent() throws -> Double { try sentBytes(to: follower.name, by: others, in: cluster.folder.path) }
             let value = String(repeating: "v", count: 16 << 10)
-            #expect(try leader.set("before", value) == 200)
+            try leader.put("before", value)
             let before = try sent()
+            func silences() -> Int {
+                leader.log.split(separator: "\n").count {
+                    $0.contains("nothing is heard from a peer") && $0.contains("peer=\(follower.name)")
+                }
+            }
+            let silencesBefore = silences()
             follower.program?.signal(SIGSTOP)
-            let stoppedAt = ContinuousClock.now
             var lacked = 0
             for number in 0..<60 {
-                #expect(try leader.set("k\(number)", value) == 200)
+                try leader.put("k\(number)", value)
                 lacked += value.utf8.count
+                // Entries that leave before the pause is noticed may be sent twice. Their number must not grow with
+                // the speed of the machine.
+                if number == 9 { try eventually("the leader notices the pause") { silences() > silencesBefore } }
             }
             // From here on the follower is sent only heartbeats.
-            let restAt = ContinuousClock.now
             let rest = try sent()
-            // Wait until a few hundred heartbeats are queued for the follower, and long enough to measure their rate.
-            while ContinuousClock.now < max(stoppedAt + .seconds(8), restAt + .seconds(4)) { usleep(50_000) }
+            try eventually("a few hundred heartbeats wait for the follower") { try sent() > rest + 25_000 }
             let returning = try sent()
-            let heartbeatsPerSecond = (returning - rest) / ((ContinuousClock.now - restAt) / .seconds(1))
             follower.program?.signal(SIGCONT)
-            let returnedAt = ContinuousClock.now
             try eventually("the follower has everything") { try follower.get("k59") == value }
-            let target = try leader.status()["commitIndex"] as? Int
-            try eventually("and has applied it") { try follower.status()["commitIndex"] as? Int ?? 0 >= target ?? .max }
-            usleep(1_000_000)
+            try waitUntilSettled(follower.name, by: others, in: cluster.folder.path)
             let after = try sent()
-            let now = ContinuousClock.now
-            let whole = after - before - heartbeatsPerSecond * ((now - stoppedAt) / .seconds(1))
-            let afterReturn = after - returning - heartbeatsPerSecond * ((now - returnedAt) / .seconds(1))
-            print(
-                "\(arguments): lacked \(lacked) bytes, was sent \(Int(whole)), "
-                    + "\(Int(afterReturn)) of it after its return, "
-                    + "beside \(Int(heartbeatsPerSecond)) bytes of heartbeats a second")
+            let (whole, afterReturn) = (after - before, after - returning)
+            print("\(arguments): lacked \(lacked) bytes, was sent \(Int(whole)), \(Int(afterReturn)) after its return")
             #expect(afterReturn < 1.5 * Double(lacked))
             // The bound also holds with the bytes sent before the leader noticed the pause.
             #expect(whole < 1.5 * Double(lacked))
@@ -73,13 +82,9 @@ extension ProcessTests {
             arguments: [["--transport", "tcp"], ["--transport", "grpc"]])
         func aNodeThatWasCutOffIsSentLittleMoreThanItLacks(arguments: [String]) throws {
             let folder = try TemporaryFolder()
-            var options = EmbeddedCluster.Options(folder: folder.path, seed: UInt64.random(in: 0 ... .max))
-            options.network = .namespaces
-            options.serverArguments = arguments
-            let cluster = try EmbeddedCluster(options, serverExecutable: Program.server)
-            defer { cluster.close(keepLogs: false) }
-            try cluster.startAll()
-            let leader = try cluster.waitForLeader()
+            let cluster = try EmbeddedCluster.inNamespaces(folder, arguments)
+            defer { withExtendedLifetime(folder) { cluster.close(keepLogs: false) } }
+            let leader = try cluster.waitForLeader(seconds: waitSecondsMax)
             let cut = (leader + 1) % 3
             let others = cluster.nodes.indices.filter { $0 != cut }.map { "\(cluster.nodes[$0].http)" }
             func sent() throws -> Double { try sentBytes(to: cluster.nodes[cut].name, by: others, in: folder.path) }
@@ -88,33 +93,30 @@ extension ProcessTests {
                 "Server topics --create t --partitions 4 \(endpoint) && yes v | tr -d '\\n' | head -c 16384 > value "
                     + "&& for i in $(seq 30); do cat value; echo; done > values", folder: folder.path)
             #expect(made.status == 0, "\(made.errors)")
+            func losses() throws -> [Int] {
+                try [leader, (leader + 2) % 3].map { try cluster.lines("lost a peer", of: $0, about: cut) }
+            }
+            let lossesBefore = try losses()
             try cluster.network.isolate(cut, of: 3)
-            let cutAt = MonotonicClock.now()
             let before = try sent()
             // Groups that the node led need another leader first, which the client waits for.
             for partition in 0..<4 {
                 let produced = try Program.shell(
                     "Server produce --topic t --partition \(partition) \(endpoint) < values > /dev/null",
-                    folder: folder.path, seconds: 30)
+                    folder: folder.path)
                 #expect(produced.status == 0, "\(produced.errors)")
             }
             let lacked = 4.0 * 30 * 16384
-            while MonotonicClock.now() < cutAt + 16_000_000_000 { MonotonicClock.sleep(seconds: 0.05) }
+            try eventually("the connections to the node have timed out: \(cluster.logTails())") {
+                try zip(losses(), lossesBefore).allSatisfy { $0 > $1 }
+            }
             let returning = try sent()
             try cluster.network.heal()
-            let healedAt = MonotonicClock.now()
-            MonotonicClock.sleep(seconds: 4)
-            let settled = try sent()
-            let settledAt = MonotonicClock.now()
-            MonotonicClock.sleep(seconds: 2)
-            let end = try sent()
-            let endAt = MonotonicClock.now()
-            let heartbeatsPerSecond = (end - settled) / MonotonicClock.seconds(from: settledAt, to: endAt)
-            let afterReturn =
-                end - returning - heartbeatsPerSecond * MonotonicClock.seconds(from: healedAt, to: endAt)
+            try waitUntilSettled(cluster.nodes[cut].name, by: others, in: folder.path)
+            let afterReturn = try sent() - returning
             print(
                 "\(arguments): lacked \(Int(lacked)) bytes, was sent \(Int(returning - before)) while it was cut off, "
-                    + "\(Int(afterReturn)) after it, beside \(Int(heartbeatsPerSecond)) bytes of heartbeats a second")
+                    + "\(Int(afterReturn)) after it")
             #expect(afterReturn < 1.5 * lacked)
             #expect(afterReturn > 0.9 * lacked || returning - before > 0.9 * lacked, "it has not caught up")
         }

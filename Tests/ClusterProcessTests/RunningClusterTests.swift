@@ -6,8 +6,11 @@ import Testing
 
 extension ProcessTests {
     @Suite struct RunningClusterTests {
-        private func loadGen(_ line: String, in cluster: TestCluster, seconds: Double = 90) throws -> ProgramResult {
-            try Program.shell("LoadGen \(line) --debug-ok", folder: cluster.folder.path, seconds: seconds)
+        /// The options of a sweep that goes on until the test ends it.
+        private static let endless = "--slo 'max<10s' --rates 500 --duration 600 --no-write --debug-ok"
+
+        private func loadGen(_ line: String, in cluster: TestCluster) throws -> ProgramResult {
+            try Program.shell("LoadGen \(line) --debug-ok", folder: cluster.folder.path)
         }
 
         /// Keys in the store, and topics.
@@ -26,19 +29,21 @@ extension ProcessTests {
             let before = try contents(of: cluster)
             // Kill a run after it wrote keys and topics. The next run removes them.
             let killed = try Program.startShell(
-                "exec LoadGen search kv_write --from 1k --endpoints :\(cluster.nodes[0].resp) --no-write --debug-ok",
+                "exec LoadGen sweep kv_write \(Self.endless) --endpoints :\(cluster.nodes[0].resp)",
                 folder: cluster.folder.path, name: "killed")
-            try eventually("a rate is measured: \(killed.errors)") { killed.errors.contains("000/s  ") }
-            try eventually("keys are written") { try contents(of: cluster).keys ?? 0 > 1000 }
+            try eventually("keys are written: \(killed.errors)") { try contents(of: cluster).keys ?? 0 > 1000 }
             killed.signal(SIGKILL)
-            _ = try killed.wait(seconds: 5)
+            _ = try killed.wait()
             #expect(try #require(try contents(of: cluster).keys) > 1000)
 
             let run = try loadGen(
                 "sweep kv_write --slo 'max<10s' --rates 500 --duration 1 --results found "
-                    + "--endpoints :\(cluster.nodes[1].http)", in: cluster)
-            // Status 99: a busy machine may miss the objective at every rate.
+                    + "--endpoints :\(cluster.nodes[1].http) --push-gateway http://127.0.0.1:\(try freePort())",
+                in: cluster)
+            // Status 99: a busy machine may miss the objective at every rate. A missing Pushgateway fails no run.
             #expect([0, 99].contains(run.status), "\(run.output)\(run.errors)")
+            let warnings = run.errors.split(separator: "\n").filter { $0.contains("the run goes on without it") }
+            #expect(warnings.count == 1 && warnings[0].contains("the Pushgateway"), "\(warnings)")
             #expect(run.errors.contains("removed what a run left that did not end by itself"), "\(run.errors)")
             #expect(run.errors.contains("This run writes topics that end with"), "\(run.errors)")
             #expect(run.output.contains("3 nodes, external · disk "), "\(run.output)")
@@ -54,11 +59,12 @@ extension ProcessTests {
             try cluster.start()
             let before = try contents(of: cluster)
             let run = try Program.startShell(
-                "exec LoadGen sweep produce --rates 1k,2k,3k,4k --duration 2 --endpoints :\(cluster.nodes[0].grpc) "
-                    + "--no-write --debug-ok", folder: cluster.folder.path, name: "interrupted")
-            try eventually("a rate is measured: \(run.errors)") { run.errors.contains("000/s  ") }
+                "exec LoadGen sweep produce \(Self.endless) --endpoints :\(cluster.nodes[0].grpc)",
+                folder: cluster.folder.path, name: "interrupted")
+            let produced = #"strata_requests_total{api="Produce",protocol="grpc",outcome="ok"}"#
+            try eventually("records are written: \(run.errors)") { try cluster.nodes[0].metric(produced) > 10 }
             run.signal(SIGINT)
-            #expect(try run.wait(seconds: 30).status == 130)
+            #expect(try run.wait().status == 130)
             let after = try contents(of: cluster)
             #expect(after.keys == before.keys)
             #expect(after.topics == before.topics, "\(run.errors)")
@@ -83,32 +89,28 @@ extension ProcessTests {
                 ], folder: folder, name: "prometheus")
             defer { prometheus.signal(SIGKILL) }
             let url = "http://127.0.0.1:\(port)"
-            // Prometheus begins to scrape about five seconds after it is ready, which is as long as the run.
-            try eventually("Prometheus scrapes: \(prometheus.errors)", seconds: 60) {
-                try Program.shell("curl -sf '\(url)/api/v1/query?query=up'", folder: folder).output.contains("scraped")
-            }
-            let run = try loadGen(
-                "sweep kv_write --slo 'max<10s' --rates 500,1k --duration 2 --no-write "
-                    + "--endpoints :\(cluster.nodes[0].grpc) "
+            let run = try Program.startShell(
+                "exec LoadGen sweep kv_write \(Self.endless) --endpoints :\(cluster.nodes[0].grpc) "
                     + "--metrics-listen :\(live) --remote-write \(url)/api/v1/write "
-                    + "--push-gateway http://127.0.0.1:\(nobody)", in: cluster)
-            // Status 99: a busy machine may miss the objective at every rate.
-            #expect([0, 99].contains(run.status), "\(run.output)\(run.errors)")
-            let warnings = run.errors.split(separator: "\n").filter { $0.contains("the run goes on without it") }
-            #expect(warnings.count == 1 && warnings[0].contains("the Pushgateway"), "\(warnings)")
+                    + "--push-gateway http://127.0.0.1:\(nobody)", folder: folder, name: "run")
             for job in ["scraped", "loadgen"] {
                 let queries = [
                     "sum(max_over_time(loadgen_operations_total{job=\"\(job)\",outcome=\"ok\"}[1m]))",
                     "sum(max_over_time(loadgen_response_seconds_count{job=\"\(job)\"}[1m]))",
                 ]
                 for query in queries {
-                    let answer = try Program.shell(
-                        "curl -s \(url)/api/v1/query --data-urlencode 'query=\(query)'", folder: folder)
-                    // "value":[1795256110.25,"2900"]
-                    let value = answer.output.split(separator: "\"").last { Double($0) != nil }.flatMap { Double($0) }
-                    #expect(value ?? 0 > 1000, "\(query): \(answer.output)")
+                    var answer = ""
+                    try eventually("\(query): \(answer) \(run.errors)") {
+                        answer = try Program.shell(
+                            "curl -s \(url)/api/v1/query --data-urlencode 'query=\(query)'", folder: folder
+                        ).output
+                        // "value":[1795256110.25,"2900"]
+                        return answer.split(separator: "\"").compactMap { Double($0) }.last ?? 0 > 1000
+                    }
                 }
             }
+            run.signal(SIGINT)
+            #expect(try run.wait().status == 130, "\(run.errors)")
         }
     }
 }

@@ -18,6 +18,7 @@ extension ProcessTests {
         ) throws -> ClientError.Code? {
             try Blocking.run { () -> ClientError.Code? in
                 var options = ClientOptions()
+                options.requestTimeout = .seconds(waitSecondsMax)
                 options.tls = tls
                 options.credentials = credentials
                 var client: StrataClient?
@@ -62,7 +63,7 @@ extension ProcessTests {
 
             let admin = NodeProbe(address: cluster.nodes[0].http, access: access)
             let role = #"{"permissions":["manage:topic:events","write:topic:other"]}"#
-            #expect(admin.refusal("PUT", "/roles/\(EmbeddedSecurity.user)", json: role, seconds: 10) == nil)
+            #expect(admin.refusal("PUT", "/roles/\(EmbeddedSecurity.user)", json: role, seconds: waitSecondsMax) == nil)
             #expect(try Self.failure(node, tls, token) == .permissionDenied)
             #expect(try Self.failure(node, tls, token, produce) == .permissionDenied)
             #expect(try Self.failure(node, tls, token, consume) == .permissionDenied)

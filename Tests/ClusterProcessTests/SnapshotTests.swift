@@ -11,22 +11,24 @@ extension ProcessTests {
         ])
         func aNodeThatWasAwayTooLongComesBackBySnapshot(serverArguments: [String]) throws {
             let cluster = try TestCluster()
-            for node in cluster.nodes { node.extraArguments = serverArguments + ["--log-retained", "65536"] }
+            for node in cluster.nodes {
+                node.extraArguments = serverArguments + ["--log-retained", "65536"] + TestNode.steadyLeader
+            }
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let away = try #require(cluster.nodes.first { $0 !== leader })
-            #expect(try leader.setAgainIfUnknown("before", "it") == 200)
+            try leader.put("before", "it")
             try away.kill()
             let value = String(repeating: "v", count: 16 * 1024)
-            for number in 0..<30 { #expect(try leader.setAgainIfUnknown("k\(number)", "\(number)\(value)") == 200) }
+            for number in 0..<30 { try leader.put("k\(number)", "\(number)\(value)") }
             try eventually("the leader's log begins later") {
-                (try Self.metric("strata_raft_first_index{group=\"keyvalue\"}", of: leader) ?? 0) > 2
+                try leader.metric("strata_raft_first_index{group=\"keyvalue\"}") > 2
             }
             try away.start()
             try eventually("the node has installed a snapshot") {
-                try Self.metric("strata_snapshots_received_total", of: away) == 1
+                try away.metric("strata_snapshots_received_total") == 1
             }
-            #expect(try leader.setAgainIfUnknown("after", "it") == 200)
+            try leader.put("after", "it")
             #expect(try away.get("after") == "it")
             #expect(try away.get("before") == "it")
             for number in 0..<30 { #expect(try away.get("k\(number)") == "\(number)\(value)") }
@@ -35,7 +37,7 @@ extension ProcessTests {
             for node in cluster.nodes {
                 #expect(try Self.niceThreads(of: node) <= (serverArguments[1] == "tcp" ? 8 : 4))
             }
-            try eventually("the leader knows") { try Self.metric("strata_snapshots_sent_total", of: leader) == 1 }
+            try eventually("the leader knows") { try leader.metric("strata_snapshots_sent_total") == 1 }
             try away.kill()
             try away.start()
             try cluster.waitForLeader()
@@ -53,13 +55,6 @@ extension ProcessTests {
                 // Field 3 follows the name, and field 19 is the nice value (proc(5)).
                 return (Int(stat[end...].split(separator: " ")[17]) ?? 0) > 0
             }.count
-        }
-
-        /// The value of a sample by its name with labels; nil when there is none.
-        private static func metric(_ name: String, of node: TestNode) throws -> Double? {
-            let text = try node.curl("HOST/metrics").body
-            let line = text.split(separator: "\n").first { $0.hasPrefix(name + " ") }
-            return line.flatMap { Double($0.split(separator: " ")[1]) }
         }
     }
 }

@@ -22,7 +22,7 @@ extension ProcessTests {
                 return (try? FileManager.default.destinationOfSymbolicLink(atPath: path)) ?? "nothing"
             }
             server.signal(SIGTERM)
-            #expect(try server.wait(seconds: 10).status == 0)
+            #expect(try server.wait().status == 0)
             return opened
         }
 

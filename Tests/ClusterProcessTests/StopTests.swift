@@ -14,15 +14,16 @@ extension ProcessTests {
                 try node.start()
                 try eventually("it serves") { try node.set("a", "b") == 200 }
                 let clients = Task {
-                    await withTaskGroup(of: Void.self) { group in
-                        for _ in 0..<16 { group.addTask { await Self.comeAndGo(address) } }
+                    try await withThrowingDiscardingTaskGroup { group in
+                        for _ in 0..<16 { group.addTask { try await Self.comeAndGo(address) } }
                     }
                 }
-                try await Task.sleep(for: .milliseconds(100))
                 defer { clients.cancel() }
+                let opened = #"strata_connections_opened_total{protocol="grpc"}"#
+                try #require(try await until { try node.metric(opened) > 16 }, "clients come and go")
                 try node.stopWell()
                 clients.cancel()
-                await clients.value
+                try await clients.value
             }
         }
 
@@ -32,21 +33,18 @@ extension ProcessTests {
                 let folder = try TemporaryFolder()
                 let node = try TestNode(name: "node1", folder: folder.path)
                 try node.start()
-                let deadline = ContinuousClock.now + .seconds(30)
-                while !node.log.contains("is listening"), .now < deadline {
-                    try await Task.sleep(for: .milliseconds(1))
-                }
+                try #require(try await until { node.log.contains("is listening") }, "\(node.log)")
                 try node.stopWell()
                 withExtendedLifetime(folder) {}
             }
         }
 
         /// Connects, asks and leaves until it is cancelled.
-        private static func comeAndGo(_ address: String) async {
+        private static func comeAndGo(_ address: String) async throws {
             while !Task.isCancelled {
                 var options = ClientOptions()
                 options.requestTimeout = .milliseconds(100)
-                guard let client = try? StrataClient(endpoints: [address], options: options) else { return }
+                let client = try StrataClient(endpoints: [address], options: options)
                 _ = try? await client.topics()
                 await client.close()
             }

@@ -47,6 +47,7 @@ extension ProcessTests {
 
         @Test(.enabled(if: mayMount)) func aFollowerWithAFullDiskStaysAndCatchesUp() throws {
             let cluster = try TestCluster()
+            for node in cluster.nodes { node.extraArguments = TestNode.steadyLeader }
             let (path, follower) = (cluster.folder.path, cluster.nodes[2])
             try #require(
                 try Program.shell("mkdir node3 && mount -t tmpfs -o size=400m tmpfs node3", folder: path).status == 0)
@@ -60,14 +61,17 @@ extension ProcessTests {
                 _ = try Program.shell("Server cluster transfer node1 --endpoint :\(leader.http)", folder: path)
                 return try cluster.waitForLeader() === leader
             }
-            #expect(try leader.set("before", "1") == 200)
+            try leader.put("before", "1")
+            #expect(try follower.get("before") == "1")
             // Leave 5 MiB free; a follower reserves 10.
             let fill = "fallocate -l $(( ($(df --output=avail -k node3 | tail -1) - 5120) * 1024 )) node3/other"
             #expect(try Program.shell(fill, folder: path).status == 0)
             try eventually("it says so") { try follower.status()["disk"] as? String == "full" }
-            for number in 0..<20 { #expect(try leader.set("k\(number)", "v") == 200) }
-            let status = try Program.shell("Server cluster status --endpoint :\(leader.http)", folder: path).output
-            #expect(status.contains("the disk of node3 is nearly full"), "\(status)")
+            for number in 0..<20 { try leader.put("k\(number)", "v") }
+            try eventually("the leader knows") {
+                try Program.shell("Server cluster status --endpoint :\(leader.http)", folder: path).output
+                    .contains("the disk of node3 is nearly full")
+            }
             #expect(follower.log.contains("it votes and serves what it has"), "\(follower.log)")
             #expect(try follower.curl("'HOST/get?key=before&consistency=stale'").status == 200)
             #expect(try follower.curl("'HOST/get?key=k19&consistency=stale'").status == 404)
@@ -75,8 +79,9 @@ extension ProcessTests {
             try eventually("two seconds are over") {
                 try follower.curl("'HOST/get?key=k19&consistency=stale&maxStaleness=2000'").status == 503
             }
-            let asked = ContinuousClock.now
-            #expect(try follower.get("k19") == nil && ContinuousClock.now - asked < .seconds(2), "it says whom to ask")
+            // A read that had waited for its time-out would not name the leader.
+            let refusal = try follower.curl("'HOST/get?key=k19'")
+            #expect(refusal.status == 503 && refusal.body.contains("ask node1 at"), "\(refusal)")
             #expect(try Program.shell("rm node3/other", folder: path).status == 0)
             try eventually("it catches up: \(follower.log)") {
                 try follower.curl("'HOST/get?key=k19&consistency=stale'").status == 200
@@ -88,7 +93,7 @@ extension ProcessTests {
             try cluster.start()
             let folder = cluster.folder.path
             let survivor = cluster.nodes[1]
-            for number in 0..<20 { #expect(try survivor.set("k\(number)", "v\(number)") == 200) }
+            for number in 0..<20 { try survivor.put("k\(number)", "v\(number)") }
             let produced = try Program.shell(
                 "Server topics create t --replication-factor 3 --endpoint :\(survivor.grpc) && "
                     + "Server produce --topic t --message kept --endpoint :\(survivor.grpc)", folder: folder)

@@ -80,7 +80,7 @@ private final class TranscriptShell {
         let answer = "\(folder)/answer\(count)"
         try keyboard.write(
             contentsOf: Data("{ \(command)\n} </dev/null >\(answer) 2>&1; mv \(answer) \(answer).whole\n".utf8))
-        try eventually("\(command) has ended", seconds: 60) {
+        try eventually("\(command) has ended") {
             FileManager.default.fileExists(atPath: "\(answer).whole")
         }
         return try String(contentsOfFile: "\(answer).whole", encoding: .utf8)
@@ -110,7 +110,7 @@ private final class TranscriptShell {
 
     func close() {
         try? keyboard.close()
-        _ = try? program.wait(seconds: 20)
+        _ = try? program.wait()
     }
 }
 
@@ -165,9 +165,9 @@ private struct TranscriptStep {
     func answerUntilInterrupted(in folder: String) throws -> String {
         let program = try Program.startShell(
             "exec \(command)", folder: folder, name: "interrupted-\(UUID().uuidString)")
-        try? eventually("the answer is there", seconds: 10) { allows(program.output) }
+        try? eventually("the answer is there") { allows(program.output + program.errors) || !program.isRunning }
         program.signal(SIGINT)
-        try program.wait(seconds: 10)
+        try program.wait()
         return program.output + program.errors
     }
 }

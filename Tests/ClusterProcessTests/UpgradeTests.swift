@@ -47,12 +47,9 @@ extension ProcessTests {
                 try eventually("\(node.name) is back") { try node.curl("HOST/health").status == 200 }
             }
             try cluster.waitForLeader()
-            let gap = writer.longestGap
             let written = writer.stop().acknowledged
             #expect(written == Array(1...written.count))
             for number in written { #expect(try cluster.nodes[number % 3].get("w\(number)") == "v\(number)") }
-            // A loose bound: each write starts a process, and the machine may be busy. LoadGen measures the gap.
-            #expect(gap < 2, "no write was taken for \(gap) s")
             try eventually("all members can read more") { try level(at: first) ?? 0 > 1 }
             let reached = try level(at: first) ?? 0
             let status = try Program.shell("Server cluster --endpoint :\(first.http)", folder: first.folder)

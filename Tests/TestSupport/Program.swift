@@ -67,10 +67,10 @@ public final class Program: @unchecked Sendable {
 
     /// Waits for the end; kills the program and throws when it takes too long.
     @discardableResult
-    public func wait(seconds: Double) throws -> ProgramResult {
-        let deadline = Date().addingTimeInterval(seconds)
+    public func wait(seconds: Double = waitSecondsMax) throws -> ProgramResult {
+        let deadline = ContinuousClock.now + .seconds(seconds)
         while process.isRunning {
-            guard Date() < deadline else {
+            guard .now < deadline else {
                 kill(process.processIdentifier, SIGKILL)
                 throw TestFailure(
                     "\(process.arguments ?? []) did not end within \(seconds) s; it said: \(errors.suffix(2000))")
@@ -82,7 +82,7 @@ public final class Program: @unchecked Sendable {
 
     /// Runs a program to its end.
     public static func run(
-        _ executable: String, _ arguments: [String], folder: String, seconds: Double = 60,
+        _ executable: String, _ arguments: [String], folder: String, seconds: Double = waitSecondsMax,
         environment: [String: String] = [:]
     ) throws -> ProgramResult {
         let name = "run-\(UUID().uuidString)"
@@ -91,7 +91,7 @@ public final class Program: @unchecked Sendable {
     }
 
     /// Runs a line of shell to its end.
-    public static func shell(_ line: String, folder: String, seconds: Double = 60) throws -> ProgramResult {
+    public static func shell(_ line: String, folder: String, seconds: Double = waitSecondsMax) throws -> ProgramResult {
         try run("/bin/bash", ["-c", line], folder: folder, seconds: seconds, environment: ["PATH": shellPath])
     }
 
@@ -105,23 +105,14 @@ public final class Program: @unchecked Sendable {
         productsFolder + ":" + (ProcessInfo.processInfo.environment["PATH"] ?? "/usr/bin:/bin")
     }
 
-    /// Where this package's executables were built: beside the test bundle itself.
+    /// Where this package's executables are: in the folder that PROGRAMS names, or else beside the test program.
     public static var productsFolder: String {
-        URL(fileURLWithPath: CommandLine.arguments[0]).resolvingSymlinksInPath().deletingLastPathComponent().path
+        if let chosen = ProcessInfo.processInfo.environment["PROGRAMS"], !chosen.isEmpty {
+            return URL(fileURLWithPath: chosen).path
+        }
+        return URL(fileURLWithPath: CommandLine.arguments[0]).resolvingSymlinksInPath().deletingLastPathComponent().path
     }
 
     public static var server: String { productsFolder + "/Server" }
     public static var loadGen: String { productsFolder + "/LoadGen" }
-}
-
-/// Repeats `check` until it holds.
-public func eventually(
-    _ what: String, seconds: Double = 20, _ check: () throws -> Bool
-) throws {
-    let deadline = Date().addingTimeInterval(seconds)
-    while true {
-        if (try? check()) == true { return }
-        guard Date() < deadline else { throw TestFailure("not within \(seconds) s: \(what)") }
-        usleep(20_000)
-    }
 }

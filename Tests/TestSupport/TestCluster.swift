@@ -3,6 +3,9 @@ import Foundation
 
 /// One node's command line and, while it runs, its process.
 package final class TestNode {
+    /// Arguments for a test that needs its leader to stay: a pause of a second or a slow disk causes no election.
+    package static let steadyLeader = ["--election-timeout", "2000", "--stall-limit", "60000"]
+
     package let name: String
     /// The gRPC port. Changing it moves the node at its next start.
     package var grpc: Int
@@ -45,7 +48,7 @@ package final class TestNode {
 
     package func kill() throws {
         program?.signal(SIGKILL)
-        _ = try program?.wait(seconds: 5)
+        _ = try program?.wait()
         program = nil
     }
 
@@ -53,7 +56,7 @@ package final class TestNode {
     package func stop() throws -> ProgramResult? {
         program?.signal(SIGTERM)
         defer { program = nil }
-        return try program?.wait(seconds: 10)
+        return try program?.wait()
     }
 
     /// Like ``stop()``, but throws with the node's log if the exit status is not 0.
@@ -67,7 +70,7 @@ package final class TestNode {
     package var log: String { program?.errors ?? "" }
 
     package func status() throws -> [String: Any] {
-        let answer = try Program.shell("curl -s -m 2 localhost:\(http)/status", folder: folder, seconds: 5)
+        let answer = try Program.shell("curl -s localhost:\(http)/status", folder: folder)
         guard let object = try JSONSerialization.jsonObject(with: Data(answer.output.utf8)) as? [String: Any] else {
             throw TestFailure("\(name) gave no status")
         }
@@ -76,28 +79,49 @@ package final class TestNode {
 
     package func curl(_ rest: String) throws -> (status: Int, body: String) {
         let answer = try Program.shell(
-            "curl -s -m 10 -w '\\n%{http_code}' \(rest.replacingOccurrences(of: "HOST", with: "localhost:\(http)"))",
-            folder: folder, seconds: 15)
+            "curl -s -w '\\n%{http_code}' \(rest.replacingOccurrences(of: "HOST", with: "localhost:\(http)"))",
+            folder: folder)
         var lines = answer.output.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let status = Int(lines.removeLast()) ?? 0
         return (status, lines.joined(separator: "\n"))
     }
 
     package func set(_ key: String, _ value: String) throws -> Int {
-        try curl(
-            "-X POST HOST/set -H 'Content-Type: application/json' -d '{\"key\":\"\(key)\",\"value\":\"\(value)\"}'"
-        ).status
+        try curl(Self.write(key, value)).status
     }
 
-    /// Like ``set(_:_:)``, but retries once after an unknown outcome (504), which the loss of a leader can cause. The
-    /// retry is harmless if the first write was applied.
-    package func setAgainIfUnknown(_ key: String, _ value: String) throws -> Int {
-        let status = try set(key, value)
-        return status == 504 ? try set(key, value) : status
+    /// Sends a request again while the node is unavailable (503) or the outcome is unknown (504). A busy machine can
+    /// cause an election at any time.
+    package func curlUntilServed(_ rest: String) throws -> (status: Int, body: String) {
+        var answer = (status: 0, body: "")
+        try eventually("\(name) serves \(rest.prefix(100)): \(answer)") {
+            answer = try curl(rest)
+            return ![0, 503, 504].contains(answer.status)
+        }
+        return answer
+    }
+
+    /// Writes a key, and repeats the write until it is acknowledged. ``set(_:_:)`` tries once.
+    package func put(_ key: String, _ value: String) throws {
+        let answer = try curlUntilServed(Self.write(key, value))
+        guard answer.status == 200 else { throw TestFailure("\(name) refused \(key): \(answer)") }
+    }
+
+    private static func write(_ key: String, _ value: String) -> String {
+        "-X POST HOST/set -H 'Content-Type: application/json' -d '{\"key\":\"\(key)\",\"value\":\"\(value)\"}'"
+    }
+
+    /// The value of a sample in `/metrics`, by its name with labels.
+    package func metric(_ sample: String) throws -> Double {
+        let line = try curl("HOST/metrics").body.split(separator: "\n").first { $0.hasPrefix(sample + " ") }
+        guard let value = line.flatMap({ Double($0.dropFirst(sample.count + 1)) }) else {
+            throw TestFailure("\(name) has no \(sample)")
+        }
+        return value
     }
 
     package func get(_ key: String) throws -> String? {
-        let answer = try curl("'HOST/get?key=\(key)'")
+        let answer = try curlUntilServed("'HOST/get?key=\(key)'")
         guard answer.status == 200 else { return nil }
         let object = try JSONSerialization.jsonObject(with: Data(answer.body.utf8)) as? [String: Any]
         return object?["value"] as? String

@@ -1,5 +1,6 @@
 // Lines from a pipe: cut anywhere, with and without a last line feed, empty ones kept.
 import Foundation
+import TestSupport
 import Testing
 
 @testable import ServerConfig
@@ -7,12 +8,18 @@ import Testing
 @Suite struct StandardInputTests {
     private func lines(_ chunks: [String]) async throws -> [String] {
         let pipe = Pipe()
-        let input = StandardInput(descriptor: pipe.fileHandleForReading.fileDescriptor)
+        let reader = pipe.fileHandleForReading.fileDescriptor
+        let input = StandardInput(descriptor: reader)
         let writer = pipe.fileHandleForWriting
         let writing = Task.detached {
             for chunk in chunks {
                 try writer.write(contentsOf: Data(chunk.utf8))
-                try await Task.sleep(for: .milliseconds(2))
+                // The next chunk waits until this one is read, so that the cut stays.
+                let isRead = try await until {
+                    var poller = pollfd(fd: reader, events: Int16(POLLIN), revents: 0)
+                    return poll(&poller, 1, 0) == 0
+                }
+                guard isRead else { break }
             }
             try writer.close()
         }

@@ -11,6 +11,7 @@ import Records
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import FrontEndKit
@@ -303,7 +304,8 @@ import Testing
             broker.refuseWaiting()
             let start = ContinuousClock.now
             async let late: Void = {
-                try await Task.sleep(for: .milliseconds(300))
+                let hasPolled = try await until { broker.fetchCount >= 6 }
+                #expect(hasPolled && ContinuousClock.now - start >= .milliseconds(150), "it pauses between its fetches")
                 broker.store(Self.batch(["a"]), count: 1, in: "events")
             }()
             let outcome = try await Self.consume(client, from: 0, follow: true) { _ in

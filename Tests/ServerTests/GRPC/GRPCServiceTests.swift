@@ -10,6 +10,7 @@ import Records
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import FrontEndKit

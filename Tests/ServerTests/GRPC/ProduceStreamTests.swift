@@ -6,6 +6,7 @@ import GRPCNIOTransportHTTP2
 import StrataProtocol
 import SwiftProtobuf
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import GRPCFrontEnd
@@ -16,6 +17,7 @@ import Testing
         .with {
             $0.topic = id % 10 == 7 ? "missing" : "events"
             $0.requestID = id
+            $0.timeoutMs = .init(waitSecondsMax * 1000)
             $0.records = [.with { $0.value = Data("\(id)".utf8) }]
         }
     }
@@ -64,7 +66,7 @@ import Testing
                     try await client.produceStream { writer in
                         for id in 1...50 where id % 10 != 7 { try await writer.write(Self.request(UInt64(id))) }
                         // The client's side stays open; only the server ends the stream.
-                        try? await Task.sleep(for: .seconds(60))
+                        try? await Task.sleep(for: .seconds(3600))
                     } onResponse: { response in
                         for try await _ in response.messages {
                             let count = answered.withLock { count in
@@ -89,8 +91,13 @@ import Testing
         #expect(isAdmitted)
         isAdmitted = await window.enter(bytes: half)
         #expect(isAdmitted)
-        let third = Task { await window.enter(bytes: 1) }
-        try await Task.sleep(for: .milliseconds(20))
+        let tasks = SerialTasks()
+        let hasEntered = Mutex(false)
+        let third = await tasks.start {
+            defer { hasEntered.withLock { $0 = true } }
+            return await window.enter(bytes: 1)
+        }
+        #expect(hasEntered.withLock { !$0 }, "the window is full")
         window.answer(.init(), bytes: half)
         let batch = await window.next()
         #expect(batch?.count == 1)
@@ -109,9 +116,9 @@ import Testing
     @Test func abortingReleasesBothSides() async throws {
         let window = ProduceWindow()
         _ = await window.enter(bytes: ProduceWindow.bytesMax)
-        let reader = Task { await window.enter(bytes: 1) }
-        let writer = Task { await window.next() }
-        try await Task.sleep(for: .milliseconds(20))
+        let tasks = SerialTasks()
+        let reader = await tasks.start { await window.enter(bytes: 1) }
+        let writer = await tasks.start { await window.next() }
         window.abort()
         #expect(await reader.value == false)
         #expect(await writer.value == nil)

@@ -7,6 +7,7 @@ import Logging
 import NIOPosix
 import ServiceLifecycle
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import FrontEndKit
@@ -79,13 +80,13 @@ import Testing
         try await withServer { port in
             let count = 26_000_000
             let head = "\(line) HTTP/1.1\r\nHost: x\r\n\(fields)Content-Length: \(count)\r\n\r\n"
-            let start = ContinuousClock.now
+            // The client gives up before the idle limit could close the connection.
+            try #require(LoopbackClient.receiveSecondsMax < HTTPServer.idleSecondsMax)
             let answer = try await exchange(port, Array(head.utf8) + Array(repeating: UInt8(ascii: "x"), count: count))
             #expect(answer.hasPrefix("HTTP/1.1 \(status) "), "\(answer)")
             #expect(
                 answer.lowercased().contains("connection: close\r\n") && answer.contains("\"error\"") || status == "404"
             )
-            #expect(ContinuousClock.now - start < .seconds(60), "far under the idle limit of a connection")
         }
     }
 

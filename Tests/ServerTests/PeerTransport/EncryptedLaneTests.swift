@@ -18,7 +18,7 @@ import X509
 @testable import PeerNetworking
 @testable import ServerConfig
 
-@Suite(.timeLimit(.minutes(1))) struct EncryptedLaneTests {
+@Suite struct EncryptedLaneTests {
     private let members = ["a", "b", "c"].map { Member(name: $0, incarnation: $0, address: "\($0):1") }
     private let authorityKey = Certificate.PrivateKey(P256.Signing.PrivateKey())
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
@@ -75,13 +75,13 @@ import X509
     /// Waits for events of the host. Returns the size of each batch, and -1 for a lost connection.
     private func events(_ count: Int) async throws -> [Int] {
         var sizes: [Int] = []
-        while sizes.count < count {
-            try await Task.sleep(for: .milliseconds(2))
+        _ = try await until {
             let events = inbox.drain()
             for event in events.control + events.bulk {
                 if case .received(_, let batch) = event { sizes.append(batch.byteCount) }
                 if case .disconnected = event { sizes.append(-1) }
             }
+            return sizes.count >= count
         }
         return sizes
     }

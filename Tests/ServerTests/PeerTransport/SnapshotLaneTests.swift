@@ -5,6 +5,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Cluster
@@ -195,21 +196,34 @@ import Testing
         return (FrameSocket(owning: near), FrameSocket(owning: far))
     }
 
-    @Test(arguments: [("bbr", "cubic"), ("reno", "reno")]) func onlyPacingIsTakenFromANearPeer(
-        chosen: String, kept: String
-    ) throws {
-        // A handshake that is interrupted for a millisecond makes the peer look distant, so try several.
-        var results: Set<String> = []
-        for _ in 0..<20 {
-            let (near, far) = try Self.connection()
-            near.congestionControl = chosen
-            // A kernel without BBR refuses the option.
-            guard near.congestionControl == chosen else { return }
-            near.dontPaceNearPeer()
-            results.insert(near.congestionControl)
-            far.end()
+    /// Whether the kernel has a congestion control.
+    private static func isGranted(_ name: String) -> Bool {
+        let probe = FrameSocket(owning: socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0))
+        probe.congestionControl = name
+        return probe.congestionControl == name
+    }
+
+    @Test(.enabled(if: isGranted("bbr"), "the kernel has no BBR")) func pacingIsTakenFromANearPeer() async throws {
+        // A handshake that is interrupted for a millisecond makes the peer look distant, so try again.
+        var result = "bbr"
+        _ = try await until {
+            result = try Self.congestionControlForANearPeer(from: "bbr")
+            return result != "bbr"
         }
-        #expect(results.contains(kept) && results.isSubset(of: [chosen, kept]), "\(results)")
+        #expect(result == "cubic")
+    }
+
+    @Test func anotherCongestionControlStays() throws {
+        for _ in 0..<20 { #expect(try Self.congestionControlForANearPeer(from: "reno") == "reno") }
+    }
+
+    private static func congestionControlForANearPeer(from chosen: String) throws -> String {
+        let (near, far) = try connection()
+        defer { far.end() }
+        near.congestionControl = chosen
+        try #require(near.congestionControl == chosen)
+        near.dontPaceNearPeer()
+        return near.congestionControl
     }
 
     @Test func aSocketOfAnotherKindHasNoCongestionControl() throws {

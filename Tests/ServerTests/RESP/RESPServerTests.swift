@@ -2,8 +2,10 @@
 // and what a broken client gets.
 import Cluster
 import KeyValue
+import NIOCore
 import NIOPosix
 import Telemetry
+import TestSupport
 import Testing
 
 @testable import FrontEndKit
@@ -33,6 +35,13 @@ import Testing
         try await client.send(text)
         client.closeSending()
         return try await client.receiveAll()
+    }
+
+    /// Returns when every event loop has had turns in which to read and carry out what is in its sockets.
+    private static func letTheEventLoopsTurn() async throws {
+        for loop in MultiThreadedEventLoopGroup.singleton.makeIterator() {
+            for _ in 0..<10 { try await loop.submit {}.get() }
+        }
     }
 
     @Test func theSessionOfTheReadme() async throws {
@@ -267,9 +276,9 @@ import Testing
             store.stall()
             let client = try LoopbackClient(port: port)
             try await client.send((0..<16).map { "SET k \($0)\r\n" }.joined() + "INCR k\r\nDELETE x\r\nGET k\r\n")
-            while store.callCount < 18 { await Task.yield() }
+            try #require(try await until { store.callCount >= 18 })
             // All writes are with the store, none is answered; the read waits for them.
-            try await Task.sleep(for: .milliseconds(20))
+            try await Self.letTheEventLoopsTurn()
             #expect(store.callCount == 18)
             store.thaw()
             let expected = String(repeating: "+OK\r\n", count: 16) + ":16\r\n+OK\r\n$2\r\n16\r\n"
@@ -326,8 +335,8 @@ import Testing
             let client = try LoopbackClient(port: port)
             let count = RESPLimits.pipelinedRequestsMax + 500
             try await client.send((0..<count).map { "SET k\($0) v\r\n" }.joined())
-            while store.callCount < RESPLimits.pipelinedRequestsMax { await Task.yield() }
-            try await Task.sleep(for: .milliseconds(20))
+            try #require(try await until { store.callCount >= RESPLimits.pipelinedRequestsMax })
+            try await Self.letTheEventLoopsTurn()
             #expect(store.callCount == RESPLimits.pipelinedRequestsMax)
             store.thaw()
             let answers = try await client.receive(count * 5)
@@ -426,7 +435,7 @@ import Testing
             status: FakeNode())
         let client = try LoopbackClient(port: server.port)
         try await client.send("SET k v\r\n")
-        while store.callCount == 0 { await Task.yield() }
+        try #require(try await until { store.callCount > 0 })
         await server.close()
         #expect(try await client.receiveAll() == "+OK\r\n")
     }

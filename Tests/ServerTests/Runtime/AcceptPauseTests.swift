@@ -4,6 +4,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import FrontEndKit
@@ -48,6 +49,17 @@ import Testing
         // A failure after a successful accept is reported again.
         #expect(try await fail(channel, code) == false)
         #expect(reports.sentences.withLock { $0.count } == 2)
+        try await channel.close()
+    }
+
+    @Test func aShortageThatOutlastsTenPausesIsReportedOnce() async throws {
+        let reports = Reports()
+        let channel = try await listener(reports)
+        for _ in 0..<10 {
+            #expect(try await fail(channel, EMFILE) == false)
+            try #require(try await until { try await channel.getOption(.autoRead).get() })
+        }
+        #expect(reports.sentences.withLock { $0.count } == 1)
         try await channel.close()
     }
 

@@ -10,6 +10,7 @@ import SimulatedIO
 import Storage
 import StrataNode
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import PeerNetworking
@@ -71,11 +72,8 @@ import Testing
         let result = Mutex<Result<Value, RequestError>?>(nil)
         let box = Box(result: result)
         call { answer in box.result.withLock { $0 = answer } }
-        for _ in 0..<1000 {
-            if let answer = box.result.withLock({ $0 }) { return answer }
-            try await Task.sleep(for: .milliseconds(10))
-        }
-        return nil
+        _ = try await until { box.result.withLock { $0 != nil } }
+        return box.result.withLock { $0 }
     }
 
     private final class Box<Value: Sendable>: Sendable {
@@ -98,17 +96,13 @@ import Testing
             transport: NoPeers(), fileSystem: disk, declared: { _ in }, departed: {}, failed: { _ in })
         defer { runtime.stop() }
         // A request right after the start can time out while the controller elects its leader.
-        var created: Result<Void, RequestError>?
-        for _ in 0..<5 {
-            created = try await answer {
+        let isCreated = try await until {
+            let created: Result<Void, RequestError>? = try await answer {
                 services.broker.createTopic(name: "t", partitions: 1, ifNotExists: true, completion: $0)
             }
-            if case .success? = created { break }
+            return (try? created?.get()) != nil
         }
-        guard case .success? = created else {
-            Issue.record("\(String(describing: created))")
-            return
-        }
+        try #require(isCreated)
         func fetch(_ milliseconds: UInt32) async throws -> Result<FetchedBatches, RequestError>? {
             try await answer {
                 services.broker.fetch(
@@ -116,21 +110,19 @@ import Testing
             }
         }
         // The partition is opened and elects its leader.
-        for _ in 0..<1000 {
-            if case .success? = try await fetch(1) { break }
-            try await Task.sleep(for: .milliseconds(10))
-        }
+        let isOpen = try await until { (try? await fetch(1)?.get()) != nil }
+        try #require(isOpen)
         disk.arm()
         defer { disk.release() }
         var count = 0
-        while !disk.isReached, count < 1000 {
+        let isReached = try await until {
             let key = Array("k\(count)".utf8)
             services.keyValue.write(
                 .put(key: key, value: [UInt8](repeating: 1, count: 8 * 1024)), session: nil, completion: { _ in })
             count += 1
-            try await Task.sleep(for: .milliseconds(5))
+            return disk.isReached
         }
-        #expect(disk.isReached, "the store must be at its background work")
+        #expect(isReached, "the store must be at its background work")
         let late = try await fetch(50)
         guard case .success(let batches)? = late else {
             Issue.record("\(String(describing: late))")

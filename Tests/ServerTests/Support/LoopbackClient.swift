@@ -4,6 +4,7 @@
 import Dispatch
 import Glibc
 import Synchronization
+import TestSupport
 
 /// A socket that didn't do what the test needs.
 struct LoopbackError: Error, CustomStringConvertible {
@@ -12,7 +13,7 @@ struct LoopbackError: Error, CustomStringConvertible {
 
 /// One TCP connection to 127.0.0.1. Closed when it goes out of scope.
 final class LoopbackClient: Sendable {
-    private static let receiveSecondsMax = 20
+    static let receiveSecondsMax = Int(waitSecondsMax)
     private let socket: Int32
     private let queue = DispatchQueue(label: "loopback client")
 

@@ -1,10 +1,9 @@
 // A client that writes numbered keys through the nodes' HTTP listeners while a test does something to the cluster.
 import Foundation
-import TestSupport
 import Synchronization
 
 /// Writes `w1`, `w2`, … one after the other until it is told to stop.
-final class NumberedWriter: @unchecked Sendable {
+package final class NumberedWriter: @unchecked Sendable {
     // Unchecked: the nodes are only asked for their ports, which never change; the rest is locked.
     private let nodes: [TestNode]
     private let retries: Bool
@@ -12,7 +11,7 @@ final class NumberedWriter: @unchecked Sendable {
     private let finished = DispatchSemaphore(value: 0)
 
     /// - Parameter retries: a write that fails is sent to the next node, until one takes it.
-    init(_ nodes: [TestNode], retries: Bool = false) {
+    package init(_ nodes: [TestNode], retries: Bool = false) {
         self.nodes = nodes
         self.retries = retries
         Thread.detachNewThread { [self] in
@@ -36,14 +35,16 @@ final class NumberedWriter: @unchecked Sendable {
     }
 
     /// Numbers that were acknowledged so far.
-    var acknowledged: [Int] { state.withLock(\.acknowledged) }
+    package var acknowledged: [Int] { state.withLock(\.acknowledged) }
 
     /// The longest time between two consecutive acknowledgements, in seconds.
-    var longestGap: Double { state.withLock(\.longestGap) }
+    package var longestGap: Double { state.withLock(\.longestGap) }
 
-    func stop() -> (acknowledged: [Int], failed: Int) {
+    /// Waits for the write under way. Later calls return the same.
+    package func stop() -> (acknowledged: [Int], failed: Int) {
         state.withLock { $0.running = false }
         finished.wait()
+        finished.signal()
         return state.withLock { ($0.acknowledged, $0.failed) }
     }
 }
