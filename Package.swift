@@ -312,13 +312,13 @@ let package = Package(
             path: "Examples/EmbeddedEngine", swiftSettings: settings),
 
         .target(
-            name: "TestSupport", dependencies: ["FileIO", "PosixIO", "UringIO", "IOBackend"], path: "Tests/TestSupport",
+            name: "TestSupport", dependencies: ["FileIO", "PosixIO", "UringIO"], path: "Tests/TestSupport",
             swiftSettings: settings),
         tests("BaseTests", ["Base"]),
         tests("CommandOptionsTests", ["CommandOptions", arguments]),
         tests("PosixIOTests", ["PosixIO", "FileIO", "TestSupport"]),
         tests("SimulatedIOTests", ["Base", "FaultyIO", "SimulatedIO", "PosixIO", "UringIO", "FileIO", "TestSupport"]),
-        tests("UringIOTests", ["UringIO"]),
+        tests("UringIOTests", ["UringIO", "FileIO", "TestSupport"]),
         tests("TelemetryTests", ["Telemetry", "TestSupport"]),
         tests("MemoryTests", ["Memory"]),
         tests("RecordsTests", ["Records", "CEngine", "CLz4", "CZstd", "CZlib"]),

@@ -19,9 +19,11 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func manyLogsHoldWhatWasAppended(isSimulated: Bool) throws {
-        try withTemporaryFolder { folder, real in
-            let files = isSimulated ? SimulatedFileSystem(seed: 3) : real
+    /// Without a backend, it runs on the simulated disk.
+    @Test(arguments: [nil] + RealDisk.granted.map(Optional.some))
+    func manyLogsHoldWhatWasAppended(disk: RealDisk?) throws {
+        try withTemporaryFolder(on: disk ?? .posix) { folder, real in
+            let files = disk == nil ? SimulatedFileSystem(seed: 3) : real
             let logs = try Self.open(folder, files)
             var models = [LogModel](repeating: LogModel(), count: Self.logs)
             for round in 0..<12 {

@@ -28,11 +28,11 @@ import Testing
         }
     }
 
-    @Test func readersSeeWholeRunsWhileTheLogChanges() async throws {
+    @Test(arguments: RealDisk.granted) func readersSeeWholeRunsWhileTheLogChanges(disk: RealDisk) async throws {
         var folder: String?
-        try withTemporaryFolder { path, _ in folder = path + "-shared" }
+        try withTemporaryFolder(on: disk) { path, _ in folder = path + "-shared" }
         let directory = try #require(folder)
-        let files = RealDisk.fileSystem
+        let files = disk.fileSystem
         defer { try? files.removeTree(files.directory(of: directory)) }
         try files.createDirectory(directory)
         let log = try SegmentedLog.open(

@@ -4,6 +4,7 @@ import Base
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import TestSupport
 import Testing
 
 @Suite struct DamageTests {
@@ -60,8 +61,8 @@ import Testing
     }
 
     /// If a bit flips in an open log, the entries before the damaged one stay readable.
-    @Test func whatStandsInFrontOfDamageIsRead() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func whatStandsInFrontOfDamageIsRead(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files)
             for index in UInt64(1)...3 {
                 var batch = FrameBatch()

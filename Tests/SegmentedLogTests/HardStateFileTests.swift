@@ -3,11 +3,12 @@ import CEngine
 import FileIO
 import PosixIO
 import SegmentedLog
+import TestSupport
 import Testing
 
 @Suite struct HardStateFileTests {
-    @Test func storesAreLoaded() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func storesAreLoaded(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             #expect(try HardStateFile.open(path: path, fileSystem: files).load() == nil)
@@ -22,8 +23,8 @@ import Testing
         }
     }
 
-    @Test func recordsOfManyFilesAreStoredTogether() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func recordsOfManyFilesAreStoredTogether(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let log = try SegmentedLog.open(directory: folder + "/log", fileSystem: files)
             let paths = (0..<5).map { "\(folder)/\($0).state" }
@@ -41,8 +42,8 @@ import Testing
         }
     }
 
-    @Test func eachFlippedByteLeavesOneSlot() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func eachFlippedByteLeavesOneSlot(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             let file = try HardStateFile.open(path: path, fileSystem: files)
@@ -67,8 +68,8 @@ import Testing
     }
 
     /// Falling back to the older slot after a downgrade would forget a vote.
-    @Test func aSlotOfANewerVersionIsNotPassedOver() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func aSlotOfANewerVersionIsNotPassedOver(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             let file = try HardStateFile.open(path: path, fileSystem: files)
@@ -87,8 +88,8 @@ import Testing
     }
 
     /// Regression: a record stored after the highest sequence number was lost at the next start.
-    @Test func whatCannotBeReadAgainIsNotStored() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func whatCannotBeReadAgainIsNotStored(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             try HardStateFile.open(path: path, fileSystem: files).store(term: 1, vote: 7)
@@ -105,8 +106,8 @@ import Testing
     }
 
     /// A slot with an unreachable sequence number counts as damaged, even with a valid checksum.
-    @Test func aSlotThatCannotBeIsLeftOut() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func aSlotThatCannotBeIsLeftOut(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             try HardStateFile.open(path: path, fileSystem: files).store(term: 1, vote: 7)
@@ -123,8 +124,8 @@ import Testing
     }
 
     /// Version 1 slots hold only term and vote: `SLV1`, 1, sequence 5, term 3, vote 9.
-    @Test func aFileOfTheVersionBeforeIsRead() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func aFileOfTheVersionBeforeIsRead(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             var slot: [UInt8] = Array("SLV1".utf8) + [1, 0, 0, 0]
@@ -146,8 +147,8 @@ import Testing
     }
 
     /// Once both slots hold the same record, damage to one of them loses nothing.
-    @Test func aSettledFileSurvivesDamageToEitherSlot() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func aSettledFileSurvivesDamageToEitherSlot(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             let record = HardStateRecord(term: 9, vote: 2, floor: LogFloor(index: 4, term: 9))
@@ -162,8 +163,8 @@ import Testing
         }
     }
 
-    @Test func anEmptiedFileIsDamageAndNotANewOne() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func anEmptiedFileIsDamageAndNotANewOne(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)
             let path = folder + "/group.state"
             try HardStateFile.open(path: path, fileSystem: files).store(term: 3, vote: 1)

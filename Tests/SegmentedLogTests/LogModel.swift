@@ -7,11 +7,11 @@ import TestSupport
 import Testing
 
 /// Runs a test in a fresh folder of the real file system.
-func withTemporaryFolder(_ body: (String, any FileSystem) throws -> Void) throws {
+func withTemporaryFolder(on disk: RealDisk, _ body: (String, any FileSystem) throws -> Void) throws {
     var template = Array((P_tmpdir + "/strata-log-XXXXXX").utf8CString)
     try #require(mkdtemp(&template) != nil)
     let folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    let files = RealDisk.fileSystem
+    let files = disk.fileSystem
     defer { try? files.removeTree(folder) }
     try body(folder + "/log", files)
 }

@@ -3,6 +3,7 @@
 import FileIO
 import PosixIO
 import SegmentedLog
+import TestSupport
 import Testing
 
 @Suite struct SegmentedLogTests {
@@ -17,9 +18,9 @@ import Testing
         return options
     }
 
-    @Test(arguments: [WriteDurability.power, .process])
-    func appendsAreReadBack(durability: WriteDurability) throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: [WriteDurability.power, .process], RealDisk.granted)
+    func appendsAreReadBack(durability: WriteDurability, disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var model = LogModel()
             for round in 0..<40 {
@@ -47,8 +48,8 @@ import Testing
         }
     }
 
-    @Test func namesFollowTheOffset() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func namesFollowTheOffset(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var model = LogModel()
             for seed in 0..<30 { try log.append(model.grow(frames: 1, seed: UInt64(seed)), durability: .process) }
@@ -61,9 +62,9 @@ import Testing
         }
     }
 
-    @Test func truncationDropsASuffixAcrossSegments() throws {
+    @Test(arguments: RealDisk.granted) func truncationDropsASuffixAcrossSegments(disk: RealDisk) throws {
         for cut in [1, 2, 7, 20, 39, 40, 41] as [UInt64] {
-            try withTemporaryFolder { folder, files in
+            try withTemporaryFolder(on: disk) { folder, files in
                 let options = Self.smallOptions(.index)
                 let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: options)
                 var model = LogModel()
@@ -80,8 +81,8 @@ import Testing
         }
     }
 
-    @Test func trimDropsWholeSegmentsOnly() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func trimDropsWholeSegmentsOnly(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var model = LogModel()
             for seed in 0..<60 { try log.append(model.grow(frames: 1, seed: UInt64(seed)), durability: .power) }
@@ -99,8 +100,8 @@ import Testing
         }
     }
 
-    @Test func resetGoesOnBehindASnapshot() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func resetGoesOnBehindASnapshot(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var model = LogModel()
             for seed in 0..<20 { try log.append(model.grow(frames: 1, seed: UInt64(seed)), durability: .power) }
@@ -117,8 +118,8 @@ import Testing
         }
     }
 
-    @Test func aBatchThatDoesNotContinueIsRefused() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func aBatchThatDoesNotContinueIsRefused(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var model = LogModel()
             try log.append(model.grow(frames: 2, seed: 1), durability: .power)
@@ -137,8 +138,8 @@ import Testing
         }
     }
 
-    @Test func indexFilesAreDerived() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func indexFilesAreDerived(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var model = LogModel()
             for seed in 0..<60 { try log.append(model.grow(frames: 1, seed: UInt64(seed)), durability: .power) }
@@ -164,8 +165,8 @@ import Testing
         }
     }
 
-    @Test func zerosWrittenAheadAreNotFrames() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func zerosWrittenAheadAreNotFrames(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             var options = Self.smallOptions()
             options.fillsAhead = true
             options.segmentBytes = 20_000
@@ -186,8 +187,8 @@ import Testing
         }
     }
 
-    @Test func controlFramesAreNamedByRecovery() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func controlFramesAreNamedByRecovery(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let options = Self.smallOptions(.index)
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: options)
             for index in 1...50 as ClosedRange<UInt64> {
@@ -206,8 +207,8 @@ import Testing
         }
     }
 
-    @Test func anotherNamingIsRefused() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func anotherNamingIsRefused(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions(.offset))
             var model = LogModel()
             for seed in 0..<20 { try log.append(model.grow(frames: 1, seed: UInt64(seed)), durability: .power) }
@@ -219,8 +220,8 @@ import Testing
     }
 
     /// Gaps can span more offsets than a segment's index can address. The log then starts a new segment.
-    @Test func hugeGapsRoll() throws {
-        try withTemporaryFolder { folder, files in
+    @Test(arguments: RealDisk.granted) func hugeGapsRoll(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
             let log = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             var offset: UInt64 = 0
             for index in 1...6 as ClosedRange<UInt64> {

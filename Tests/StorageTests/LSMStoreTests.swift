@@ -268,8 +268,8 @@ import Testing
         #expect(failures.all == [])
     }
 
-    @Test func livesOnARealDisk() throws {
-        let system = RealDisk.fileSystem
+    @Test(arguments: RealDisk.granted) func livesOnARealDisk(disk: RealDisk) throws {
+        let system = disk.fileSystem
         let folder = TemporaryFolder.make()
         defer { try? system.removeTree(folder) }
         var random = SeededRandom(seed: 5)

@@ -1,22 +1,24 @@
-// The backend for tests on a real disk: the one named by STRATA_IO, POSIX by default, so the suites can run on each.
+// The backends for tests on a real disk. Such a test takes `RealDisk.granted` as its arguments, and so runs on each.
 // With io_uring, single operations use the ring too; otherwise only the engine's batches would test it.
 public import FileIO
-import Foundation
-import IOBackend
 import PosixIO
 import UringIO
 
-public enum RealDisk {
-    /// Serves all tests of the process.
-    public static let fileSystem: any FileSystem = {
-        let word = ProcessInfo.processInfo.environment["STRATA_IO"] ?? IOBackendKind.posix.rawValue
-        guard let kind = IOBackendKind(rawValue: word) else {
-            preconditionFailure("STRATA_IO=\(word) is no backend; take posix, uring or auto")
-        }
+/// A disk backend, named as in the option `--io`.
+public enum RealDisk: String, Sendable {
+    case posix, uring
+
+    /// The backends that the kernel grants.
+    public static let granted: [RealDisk] = {
+        guard case .unavailable(let reason) = UringProbe.run() else { return [.posix, .uring] }
+        print("tests of the real disk run without io_uring: \(reason)")
+        return [.posix]
+    }()
+
+    public var fileSystem: any FileSystem {
+        guard self == .uring else { return PosixFileSystem() }
         var options = UringOptions()
         options.batchMin = 1
-        let backend = IOBackend(kind, options)
-        print("tests of the real disk: \(backend.reason)")
-        return backend.fileSystem
-    }()
+        return UringFileSystem(options)
+    }
 }

@@ -167,9 +167,9 @@ import Testing
         #expect(try Self.open(system).scan(from: [], to: nil, limit: 10).isEmpty)
     }
 
-    @Test func readsGoOnWhileOthersWriteAndMerge() throws {
+    @Test(arguments: RealDisk.granted) func readsGoOnWhileOthersWriteAndMerge(disk: RealDisk) throws {
         let folder = TemporaryFolder.make()
-        let system = RealDisk.fileSystem
+        let system = disk.fileSystem
         defer { try? system.removeTree(folder) }
         let store = try Self.open(system, Self.options { $0.fileBytes = 16 << 10 }, at: folder + "/kv")
         let failures = Failures()

@@ -46,6 +46,8 @@ public struct KilledWriterOptions: Sendable, CustomStringConvertible {
     public var folder: String
     /// `lsm` or `hashlog`.
     public var engine: String
+    /// `posix` or `uring`.
+    public var backend = "posix"
     public var seed: UInt64
     public var threads: Int
     public var segmentBytes: Int
@@ -67,16 +69,17 @@ public struct KilledWriterOptions: Sendable, CustomStringConvertible {
     }
 
     public var arguments: [String] {
-        [folder, engine]
+        [folder, engine, backend]
             + [Int(bitPattern: UInt(seed)), threads, segmentBytes, memtableBytes, powerEvery].map(String.init)
     }
 
     public init?(arguments: [String]) {
-        let numbers = arguments.dropFirst(2).compactMap { Int($0) }
-        guard arguments.count == 7, numbers.count == 5 else { return nil }
+        let numbers = arguments.dropFirst(3).compactMap { Int($0) }
+        guard arguments.count == 8, numbers.count == 5 else { return nil }
         self.init(
             folder: arguments[0], engine: arguments[1], seed: UInt64(UInt(bitPattern: numbers[0])), threads: numbers[1],
             segmentBytes: numbers[2], memtableBytes: numbers[3], powerEvery: numbers[4])
+        backend = arguments[2]
     }
 
     public var description: String { arguments.dropFirst().joined(separator: " ") }

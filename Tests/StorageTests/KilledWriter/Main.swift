@@ -103,12 +103,11 @@ extension KilledWriterOptions {
         return options
     }
 
-    /// The backend named by STRATA_IO, POSIX by default. With io_uring, single operations use the ring too.
+    /// The chosen backend. With io_uring, single operations use the ring too.
     public var disk: any FileSystem {
         var options = UringOptions()
         options.batchMin = 1
-        let kind = getenv("STRATA_IO").flatMap { IOBackendKind(rawValue: String(cString: $0)) } ?? .posix
-        return IOBackend(kind, options).fileSystem
+        return IOBackend(IOBackendKind(rawValue: backend) ?? .posix, options).fileSystem
     }
 
     public func durability(of number: Int) -> WriteDurability {

@@ -7,9 +7,10 @@ import Testing
 @testable import Storage
 
 @Suite struct KeptStoreTests {
-    @Test(arguments: try KeptStore.all) func opensWholeOnARealDisk(kept: KeptStore) throws {
+    @Test(arguments: try KeptStore.all, RealDisk.granted)
+    func opensWholeOnARealDisk(kept: KeptStore, backend: RealDisk) throws {
         let folder = TemporaryFolder.make()
-        let disk = RealDisk.fileSystem
+        let disk = backend.fileSystem
         defer { try? disk.removeTree(folder) }
         try kept.copy(to: folder, on: disk)
         let operations = try (1...kept.history.count).reduce(0) { $0 + Int(try kept.history.batch($1).count) }

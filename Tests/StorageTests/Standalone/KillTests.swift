@@ -1,6 +1,6 @@
-// A child process writes, and its parent kills it at a random moment, 100 times. The child reports acknowledged writes
-// through a pipe, independently of the store. The store must hold all of them, without gaps, plus at most one
-// unacknowledged write per thread.
+// A child process writes, and its parent kills it at a random moment, 100 times on each backend. The child reports
+// acknowledged writes through a pipe, independently of the store. The store must hold all of them, without gaps, plus
+// at most one unacknowledged write per thread.
 import Base
 import FileIO
 import Glibc
@@ -17,9 +17,9 @@ import Testing
     private static let roundsPerStore = 10
     private static let lifeMicrosecondsMax = 30_000
     /// The time-out for the first acknowledgement, generous for a busy machine.
-    private static let startMicrosecondsMax = 20_000_000
+    private static let startMicrosecondsMax = Int(waitSecondsMax * 1e6)
 
-    @Test func aKilledWriterLosesNothing() throws {
+    @Test(arguments: RealDisk.granted) func aKilledWriterLosesNothing(disk: RealDisk) throws {
         let seed =
             getenv("STRATA_KILL_SEED").flatMap { UInt64(String(cString: $0)) }
             ?? UInt64.random(in: 0..<1 << 40)
@@ -28,8 +28,9 @@ import Testing
         var writes = 0
         for first in stride(from: 0, to: Self.rounds, by: Self.roundsPerStore) {
             let folder = TemporaryFolder.make()
-            defer { try? RealDisk.fileSystem.removeTree(folder) }
-            let options = Self.options(folder + "/store", number: first / Self.roundsPerStore, &random)
+            defer { try? disk.fileSystem.removeTree(folder) }
+            var options = Self.options(folder + "/store", number: first / Self.roundsPerStore, &random)
+            options.backend = disk.rawValue
             var newest = [Int](repeating: 0, count: options.threads)
             for round in first..<min(first + Self.roundsPerStore, Self.rounds) {
                 let note = "seed \(seed), round \(round), \(options)"
@@ -101,7 +102,7 @@ import Testing
         _ options: KilledWriterOptions, _ before: [Int], _ acknowledged: [Int], _ note: String
     ) throws -> [Int] {
         let store = try StandaloneStore.open(
-            directory: options.folder, fileSystem: RealDisk.fileSystem, options: options.store)
+            directory: options.folder, fileSystem: options.disk, options: options.store)
         defer { store.close() }
         return try before.indices.map { thread in
             let told = max(before[thread], acknowledged[thread])

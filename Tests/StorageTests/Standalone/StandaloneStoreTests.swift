@@ -106,12 +106,12 @@ import Testing
     }
 
     /// Memory-mapped and ordinary writes produce the same bytes.
-    @Test func everyWayOfWritingGivesTheSameLog() throws {
+    @Test(arguments: RealDisk.granted) func everyWayOfWritingGivesTheSameLog(disk: RealDisk) throws {
         let folder = TemporaryFolder.make()
-        defer { try? RealDisk.fileSystem.removeTree(folder) }
+        defer { try? disk.fileSystem.removeTree(folder) }
         let simulated = SimulatedFileSystem(seed: 1)
         var logs: [[UInt8]] = []
-        for (system, path) in [(simulated as any FileSystem, Self.folder), (RealDisk.fileSystem, folder)] {
+        for (system, path) in [(simulated as any FileSystem, Self.folder), (disk.fileSystem, folder)] {
             var options = Self.options(.lsm)
             options.logSegmentBytes = 1 << 20
             options.store.lsm.memtableBytes = 1 << 20
@@ -222,9 +222,9 @@ import Testing
         store.close()
     }
 
-    @Test func manyThreadsWriteAtOnce() throws {
+    @Test(arguments: RealDisk.granted) func manyThreadsWriteAtOnce(disk: RealDisk) throws {
         let folder = TemporaryFolder.make()
-        let system = RealDisk.fileSystem
+        let system = disk.fileSystem
         defer { try? system.removeTree(folder) }
         var options = Self.options(.lsm)
         options.store.lsm.memtableBytes = 1 << 20
