@@ -405,6 +405,7 @@ let package = Package(
             ],
             path: "Tests/InterfaceTests", exclude: ["full-run.json"], swiftSettings: settings),
         tests("StoredDataTests", ["Server", "LoadGen", "StrataClient", "StrataProtocol", "TestSupport"] + grpc),
+        tests("SmokeTests", ["Server", "TestSupport"]),
         tests(
             "ClusterProcessTests",
             [
