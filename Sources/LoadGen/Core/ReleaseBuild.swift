@@ -44,7 +44,9 @@ package enum ReleaseBuild {
                 "this is a debug build and no Package.swift is above \(executable), so it can't rebuild itself: the "
                     + "numbers mean nothing and the run is marked invalid\n")
         case .rebuild(let checkout, let scratch):
-            StandardError.write("debug build: building Server and LoadGen for release first (--debug-ok skips this)\n")
+            StandardError.write(
+                "debug build: building Server and LoadGen for release first. --debug-ok skips this; "
+                    + "`swift run -c release LoadGen` skips the debug build\n")
             let path = try build(checkout: checkout, scratch: scratch)
             let argv: [UnsafeMutablePointer<CChar>?] = ([path] + arguments).map { strdup($0) } + [nil]
             execv(path, argv)
@@ -55,7 +57,12 @@ package enum ReleaseBuild {
     /// Builds Server and LoadGen of a checkout for release.
     /// - Returns: the release LoadGen.
     package static func build(checkout: String, scratch: String) throws(LoadGenError) -> String {
-        let base = ["swift", "build", "-c", "release", "--package-path", checkout, "--scratch-path", scratch]
+        // With a random order of a package's traits, SwiftPM compiles SwiftProtobuf and Hummingbird again for about
+        // every second build plan. Scripts/build fixes the order in the same way, so each reuses the other's work.
+        let base: [String] = [
+            "env", "SWIFT_DETERMINISTIC_HASHING=1", "swift", "build", "-c", "release", "--package-path", checkout,
+            "--scratch-path", scratch,
+        ]
         for product in ["Server", "LoadGen"] {
             let line = base + ["--product", product]
             guard try run(line) == 0 else {
