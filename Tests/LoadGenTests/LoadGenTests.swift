@@ -1,6 +1,6 @@
+// The small decisions: debug or release, options, HTTP answers, /proc, and what servers say of themselves.
 import ArgumentParser
 import Base
-// The small decisions: debug or release, options, HTTP answers, /proc, and what servers say of themselves.
 import CommandOptions
 import Foundation
 import Glibc

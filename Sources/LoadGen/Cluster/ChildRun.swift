@@ -1,9 +1,9 @@
+// Runs LoadGen or another benchmark program as a `ChildProcess`, for its output and result files. The child is stopped
+// when the user interrupts or its deadline passes.
 import Base
 package import Foundation
 import Glibc
 import LabKit
-// Runs LoadGen or another benchmark program as a `ChildProcess`, for its output and result files. The child is stopped
-// when the user interrupts or its deadline passes.
 package import LoadCore
 
 package enum ChildRun {

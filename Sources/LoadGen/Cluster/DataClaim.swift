@@ -1,8 +1,8 @@
+// Records which run owns a data folder. A killed run can't clean up, so the next run in the same parent folder kills
+// the processes that still use the folder and removes it. The folder of a live run is never touched.
 import Base
 package import Foundation
 import Glibc
-// Records which run owns a data folder. A killed run can't clean up, so the next run in the same parent folder kills
-// the processes that still use the folder and removes it. The folder of a live run is never touched.
 package import LoadCore
 
 /// A run's claim on its folder: a lock on the file `<folder>.loadgen-claim`. The kernel takes the lock back when the

@@ -1,8 +1,8 @@
+// Injects faults into single nodes of the embedded cluster, and undoes them.
 import Base
 import Foundation
 import Glibc
 import LabKit
-// Injects faults into single nodes of the embedded cluster, and undoes them.
 package import LoadCore
 
 extension EmbeddedCluster {

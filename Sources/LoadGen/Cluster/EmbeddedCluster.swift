@@ -1,9 +1,9 @@
+// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. Its owner must
+// call `close(keepLogs:)`, which kills the nodes and removes their data unless it is to be kept.
 import Base
 package import Foundation
 import Glibc
 import LabKit
-// The cluster that LoadGen starts for itself: real server processes on this machine, in a fresh folder. Its owner must
-// call `close(keepLogs:)`, which kills the nodes and removes their data unless it is to be kept.
 package import LoadCore
 
 /// One node of the embedded cluster.

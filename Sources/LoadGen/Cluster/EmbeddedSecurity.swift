@@ -1,9 +1,9 @@
+// Secures the embedded cluster as an operator would: certificates, the first administrator, a role, a user, a token.
+// The load never runs as the administrator, so that a measurement includes the checks of permissions.
 import ArgumentParser
 import Base
 import Foundation
 import LabKit
-// Secures the embedded cluster as an operator would: certificates, the first administrator, a role, a user, a token.
-// The load never runs as the administrator, so that a measurement includes the checks of permissions.
 package import LoadCore
 import StrataClient
 

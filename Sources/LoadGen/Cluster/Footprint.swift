@@ -1,9 +1,9 @@
-import Base
-import LabKit
 // Tracks and removes the data that a run writes to an external cluster. Its topic and group names end with the run's
 // tag, and its keys begin with it. The run also creates a topic `loadgen-<tag>`, by which other runs find it, and
 // rewrites a heartbeat key of the same name every second. The next run removes the data of runs whose heartbeat has
 // stopped. Apart from the keys of a generators' meeting, names without such a tag are never touched.
+import Base
+import LabKit
 package import LoadCore
 import StrataClient
 import Synchronization

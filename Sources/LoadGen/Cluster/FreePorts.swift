@@ -1,6 +1,6 @@
-import Glibc
 // Ports for the embedded nodes. They are taken from below the kernel's range for outgoing connections: a port from that
 // range could be taken by any client while its node is down, and the node could not come back.
+import Glibc
 package import LoadCore
 
 package enum FreePorts {

@@ -1,7 +1,7 @@
-import Base
-package import LabKit
 // How several generators begin together: they meet through the cluster that they load. Each adds one to a counter and
 // waits until all have done so, which also tells how far their clocks are apart.
+import Base
+package import LabKit
 package import LoadCore
 import StrataClient
 

@@ -1,6 +1,6 @@
+// Queries a node's state over HTTP with single requests that have a deadline. Not meant to generate load.
 package import AsyncHTTPClient
 import Foundation
-// Queries a node's state over HTTP with single requests that have a deadline. Not meant to generate load.
 package import LoadCore
 import NIOCore
 import NIOHTTP1

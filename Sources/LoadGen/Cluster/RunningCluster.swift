@@ -1,7 +1,7 @@
-import Base
-package import LabKit
 // An external cluster, discovered from the address of any listener and described by its members. This type only reads;
 // `Footprint` tracks and removes the data that a run writes.
+import Base
+package import LabKit
 package import LoadCore
 package import StrataClient
 

@@ -1,6 +1,6 @@
+// A certificate authority for one embedded cluster. Its own key never leaves the process.
 import Crypto
 import Foundation
-// A certificate authority for one embedded cluster. Its own key never leaves the process.
 import LoadCore
 import SwiftASN1
 import X509

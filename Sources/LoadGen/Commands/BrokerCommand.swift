@@ -1,5 +1,5 @@
-import ArgumentParser
 // `LoadGen broker` and `LoadGen groups`: the rows about topics and consumer groups alone, for comparing two builds.
+import ArgumentParser
 import LabScenarios
 import LoadCore
 

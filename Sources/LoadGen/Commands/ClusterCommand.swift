@@ -1,11 +1,11 @@
+// `LoadGen cluster`: runs a cluster for other programs. On exit it stops the cluster and, without `--keep-data`,
+// removes the data.
 import ArgumentParser
 import Base
 import Foundation
 import Glibc
 import LabCluster
 import LabKit
-// `LoadGen cluster`: runs a cluster for other programs. On exit it stops the cluster and, without `--keep-data`,
-// removes the data.
 import LabScenarios
 import LoadCore
 

@@ -1,9 +1,9 @@
+// `LoadGen doctor`: checks whether this machine is fit for measurements right now. Runs only short probes.
 import ArgumentParser
 import Base
 import Foundation
 import Glibc
 import LabKit
-// `LoadGen doctor`: checks whether this machine is fit for measurements right now. Runs only short probes.
 import LoadCore
 
 struct DoctorCommand: ParsableCommand, DirectCommand {

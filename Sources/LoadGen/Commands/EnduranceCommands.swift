@@ -1,6 +1,6 @@
+// The command lines of the runs that ask what a cluster costs: with many partitions, and over a long time.
 import ArgumentParser
 import LabKit
-// The command lines of the runs that ask what a cluster costs: with many partitions, and over a long time.
 import LabScenarios
 import LoadCore
 

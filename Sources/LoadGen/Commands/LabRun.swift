@@ -1,9 +1,9 @@
+// Runs a lab command: prepares the target, runs the suite, prints and stores the results, and returns the exit status.
 import Base
 import Foundation
 import Glibc
 import LabCluster
 import LabKit
-// Runs a lab command: prepares the target, runs the suite, prints and stores the results, and returns the exit status.
 import LabScenarios
 import LoadCore
 

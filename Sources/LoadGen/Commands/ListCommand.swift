@@ -1,8 +1,8 @@
+// `LoadGen list`: lists commands, suites, scenarios, faults, options and drivers. Where possible, names come from the
+// types that parse them, so that the list stays correct.
 import ArgumentParser
 import Base
 import LabCluster
-// `LoadGen list`: lists commands, suites, scenarios, faults, options and drivers. Where possible, names come from the
-// types that parse them, so that the list stays correct.
 import LabComparison
 import LabScenarios
 import LoadCore

@@ -1,6 +1,6 @@
+// The command line of LoadGen. Without arguments it runs the main suite against a cluster of its own.
 import ArgumentParser
 import LabCluster
-// The command line of LoadGen. Without arguments it runs the main suite against a cluster of its own.
 import LabComparison
 import LabKit
 import LabScenarios

@@ -1,10 +1,10 @@
+// Where LoadGen begins: reads the command line, runs the command on the main thread, and turns what happened into an
+// exit status.
 import ArgumentParser
 import CommandOptions
 import Glibc
 import LabKit
 import LoadCore
-// Where LoadGen begins: reads the command line, runs the command on the main thread, and turns what happened into an
-// exit status.
 import StorageLab
 
 /// The program `LoadGen`.

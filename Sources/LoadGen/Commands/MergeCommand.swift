@@ -1,8 +1,8 @@
+// `LoadGen merge`: runs of several generators, on one machine or on many, as one run.
 import ArgumentParser
 import Base
 import Foundation
 import LabKit
-// `LoadGen merge`: runs of several generators, on one machine or on many, as one run.
 import LoadCore
 
 struct MergeCommand: ParsableCommand, DirectCommand {

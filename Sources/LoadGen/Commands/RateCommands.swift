@@ -1,5 +1,5 @@
-import ArgumentParser
 // `LoadGen search` and `LoadGen sweep`: the commands that offer load at one rate after another.
+import ArgumentParser
 import LabScenarios
 import LoadCore
 

@@ -1,7 +1,7 @@
-import ArgumentParser
-import Foundation
 // `LoadGen report`: regenerates the pages and files of stored runs, shows two runs side by side, or lists all runs. It
 // measures nothing and changes no result.
+import ArgumentParser
+import Foundation
 import LabComparison
 import LabKit
 import LoadCore

@@ -1,7 +1,7 @@
+// `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
 import ArgumentParser
 import Foundation
 import Glibc
-// `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
 import LabComparison
 import LabKit
 import LoadCore

@@ -1,5 +1,5 @@
-import ArgumentParser
 // `LoadGen run`: one workload, chosen by its options.
+import ArgumentParser
 import LabScenarios
 import LoadCore
 

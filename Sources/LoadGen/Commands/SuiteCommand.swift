@@ -1,6 +1,6 @@
-import ArgumentParser
 // `LoadGen suite`: main and quick are one run. The others are several command lines of LoadGen, so each part can be
 // repeated by itself; each has a run and a report of its own.
+import ArgumentParser
 import CommandOptions
 import LabCluster
 import LabKit

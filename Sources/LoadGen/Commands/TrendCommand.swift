@@ -1,6 +1,6 @@
+// `LoadGen trend`: finds the runs at which a metric shifted to a new level. Reads the history only.
 import ArgumentParser
 import LabKit
-// `LoadGen trend`: finds the runs at which a metric shifted to a new level. Reads the history only.
 import LoadCore
 
 struct TrendCommand: ParsableCommand, DirectCommand {

@@ -1,7 +1,7 @@
+// `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
 import ArgumentParser
 import Foundation
 import LabKit
-// `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
 import LoadCore
 
 struct VerifyCommand: ParsableCommand, DirectCommand {

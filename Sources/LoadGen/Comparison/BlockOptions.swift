@@ -1,6 +1,6 @@
+// The options shared by `compare` and `peers`, which interleave their measurements in blocks.
 package import ArgumentParser
 import Foundation
-// The options shared by `compare` and `peers`, which interleave their measurements in blocks.
 import LabCluster
 import LabKit
 package import LoadCore

@@ -1,7 +1,7 @@
-import Foundation
-import LabKit
 // A release build of another commit, in a git worktree of its own below the data folder. Both stay for the next
 // comparison; `git worktree remove` takes one away.
+import Foundation
+import LabKit
 import LoadCore
 
 struct CommitBuild {

@@ -1,8 +1,8 @@
+// `LoadGen compare`: compares the values of an option, two commits, or stored runs on this machine. The command line is
+// validated before anything is built or started.
 package import ArgumentParser
 import Foundation
 import LabKit
-// `LoadGen compare`: compares the values of an option, two commits, or stored runs on this machine. The command line is
-// validated before anything is built or started.
 package import LoadCore
 
 extension ComparisonKind: ExpressibleByArgument {

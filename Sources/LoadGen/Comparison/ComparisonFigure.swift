@@ -1,7 +1,7 @@
-import Foundation
-package import LabKit
 // The forest plot of a comparison: each row's ratio on one logarithmic axis, as part of a page and as a figure of its
 // own.
+import Foundation
+package import LabKit
 package import LoadCore
 
 /// The logarithmic axis that all rows of a forest plot share.

@@ -1,7 +1,7 @@
-package import Foundation
-package import LabKit
 // A comparison's result, as stored in result.json. All other outputs derive from it. It keeps every sample, so that
 // readers can apply their own statistics.
+package import Foundation
+package import LabKit
 package import LoadCore
 
 package struct ComparisonRow: Codable, Hashable, Sendable {

@@ -1,9 +1,9 @@
-import Base
-import Foundation
-import Glibc
 // Runs the measurements of a comparison in blocks. A block runs every side once and the baseline twice, in random
 // order. The next block reverses the order, so that a steady drift affects all sides equally. After a failure or an
 // interruption, each measurement keeps its complete blocks.
+import Base
+import Foundation
+import Glibc
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,7 +1,7 @@
+// Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
 import Base
 import Foundation
 import LabKit
-// Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
 package import LoadCore
 
 package enum ComparisonStage {

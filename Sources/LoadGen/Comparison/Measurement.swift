@@ -1,7 +1,7 @@
-import Foundation
 // A measurement is one run of LoadGen in its own process and gives one or more figures. Server measurements start three
 // fresh servers. A run fails if it did not use the requested options, so a fallback to POSIX is never reported as
 // io_uring.
+import Foundation
 import LabCluster
 import LabKit
 package import LoadCore

@@ -1,6 +1,6 @@
+// Writes the result files of comparisons and costs, each one atomically.
 import Foundation
 import LabKit
-// Writes the result files of comparisons and costs, each one atomically.
 import LoadCore
 
 enum ResultFolder {

@@ -1,7 +1,7 @@
+// Compares stored runs. They were not interleaved, so a difference may come from the machine. No row gets a verdict.
 import Base
 import Foundation
 import LabKit
-// Compares stored runs. They were not interleaved, so a difference may come from the machine. No row gets a verdict.
 import LoadCore
 
 /// Two groups of stored runs.

@@ -1,6 +1,6 @@
-import Base
 // Failover: open-loop writes to all nodes while the leader is repeatedly killed, paused or cut off. Measures the time
 // without any acknowledgement, and records the acknowledged writes for later verification.
+import Base
 import LabCluster
 import LabKit
 import LoadCore

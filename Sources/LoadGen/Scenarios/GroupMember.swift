@@ -1,8 +1,8 @@
+// One member of a consumer group in its own process, for tests that kill, pause and resume it. It logs its assigned
+// partitions, reads and commits to standard output. `GroupChecker` checks the logs of all members.
 package import ArgumentParser
 import Base
 import LabKit
-// One member of a consumer group in its own process, for tests that kill, pause and resume it. It logs its assigned
-// partitions, reads and commits to standard output. `GroupChecker` checks the logs of all members.
 package import LoadCore
 import StrataClient
 

@@ -1,9 +1,9 @@
-import Base
-import LabKit
 // Records a history of a few contended keys during faults, for the linearizability check. Several clients read, write
 // and delete the same registers, and increment, read and delete a counter. Each operation has a start, an end and a
 // result. The rate is limited, and keys rotate to bound the checker's search. A write with an unknown outcome must
 // never be left out.
+import Base
+import LabKit
 import LoadCore
 import StrataClient
 import Synchronization

@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // Ingest: record batches to every partition of one topic at once, pipelined to each partition's leader over gRPC. Every
 // batch is different and computed from its number; what was acknowledged goes into a ledger per partition.
+import Base
+import LabKit
 import LoadCore
 import StrataClient
 import Synchronization

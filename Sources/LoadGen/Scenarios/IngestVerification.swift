@@ -1,5 +1,5 @@
-import LabKit
 // Reads the ingest topic back from its beginning and compares every batch with what was acknowledged.
+import LabKit
 import LoadCore
 import Records
 import StrataClient

@@ -1,7 +1,7 @@
-import Base
-package import LabKit
 // Key-value throughput and latency over RESP: closed loops of many clients, first writing, then reading what was
 // written.
+import Base
+package import LabKit
 package import LoadCore
 
 package struct KeyValuePlan: Sendable {

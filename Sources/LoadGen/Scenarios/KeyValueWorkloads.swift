@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // The key-value workloads over RESP: write, read at random, and read everything back. Writers record acknowledgements
 // in a ledger, and readers check every byte against it.
+import Base
+import LabKit
 package import LoadCore
 
 /// Writes random keys of each client's own range, so that no two clients write the same key.

@@ -1,6 +1,6 @@
-import Base
 // Measures many partitions on a few nodes: their idle cost, the time to elect new leaders after one node is killed, and
 // the time to accept records after all nodes restart. Runs on the main thread, which starts and stops the nodes.
+import Base
 package import LabCluster
 import LabKit
 package import LoadCore

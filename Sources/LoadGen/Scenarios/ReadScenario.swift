@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // Reading a topic from its beginning as fast as it comes: as records, decoded by the client and taken one by one, or as
 // raw batches of all partitions at once, whose checksums are checked and whose records stay packed.
+import Base
+import LabKit
 import LoadCore
 import Records
 import StrataClient

@@ -1,8 +1,8 @@
-import Base
-import LabKit
 // Checks a topic during faults. Idempotent producers write to several partitions. Consumers follow the leaders, follow
 // any replica, and reread random ranges. Everything they see goes to the log checker, which must only get outcomes that
 // the client reported. The rate and the number of records are bounded.
+import Base
+import LabKit
 import LoadCore
 import Records
 import StrataClient

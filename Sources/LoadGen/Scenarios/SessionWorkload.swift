@@ -1,7 +1,7 @@
-import LabKit
 // Checks exactly-once increments during faults. Clients retry increments in sessions. In the end, a counter below its
 // acknowledged increments shows a loss; one above its acknowledged plus unknown increments shows a duplicate. An
 // increment must never count as acknowledged without a reply, and no unknown outcome may be left out.
+import LabKit
 import LoadCore
 import StrataClient
 import Synchronization

@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // Measures the memtable's skip list alone: one thread puts and gets entries of 16 + 100 bytes, in key order or at
 // random, with or without the hash index. This is a lower bound for the store's cost.
+import Base
+import LabKit
 import LoadCore
 import Memory
 import Storage

@@ -1,8 +1,8 @@
+// A long, steady load on a topic with short retention: records are written at a fixed rate, read and removed. The
+// nodes' memory, open files and disk use must stop growing. Runs on the main thread.
 import Base
 import Foundation
 import Glibc
-// A long, steady load on a topic with short retention: records are written at a fixed rate, read and removed. The
-// nodes' memory, open files and disk use must stop growing. Runs on the main thread.
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // The verb `mixed`: runs puts, gets and scans at a steady rate and samples the process's memory. It measures memory,
 // not speed.
+import Base
+import LabKit
 import LoadCore
 import Storage
 

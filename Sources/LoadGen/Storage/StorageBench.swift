@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // The loops of the verbs: what each thread does, and nothing else inside the measured time. Results are counted, never
 // assumed: a value of the wrong size is an error of the run.
+import Base
+import LabKit
 import LoadCore
 import Storage
 import Synchronization

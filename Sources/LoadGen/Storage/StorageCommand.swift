@@ -1,6 +1,6 @@
-package import ArgumentParser
 // The command line of `LoadGen storage`: db_bench's option names, with dashes or underscores, flags also as
 // `--sync=true`. Everything is checked here, before a file is touched.
+package import ArgumentParser
 import CommandOptions
 import Foundation
 package import IOBackend

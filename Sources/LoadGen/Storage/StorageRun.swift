@@ -1,9 +1,9 @@
+// From a checked command line to report lines and result files: opens the store, runs the verbs one after the other,
+// and cleans up what it made. Report lines go to standard output as soon as a verb ends.
 import Base
 import Foundation
 import Glibc
 import IOBackend
-// From a checked command line to report lines and result files: opens the store, runs the verbs one after the other,
-// and cleans up what it made. Report lines go to standard output as soon as a verb ends.
 import LabCluster
 import LabKit
 package import LoadCore

@@ -1,11 +1,11 @@
+// The storage engine under test, with a maintenance thread and a throttle for writers when that thread falls behind. It
+// must never touch a folder that holds other files.
 import Base
 import FileIO
 import Foundation
 import Glibc
 import IOBackend
 import LabKit
-// The storage engine under test, with a maintenance thread and a throttle for writers when that thread falls behind. It
-// must never touch a folder that holds other files.
 import LoadCore
 import Storage
 import Synchronization

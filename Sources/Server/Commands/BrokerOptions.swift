@@ -1,5 +1,5 @@
-import ArgumentParser
 // Shared by the commands that talk to a broker: endpoints, time-outs and error messages.
+import ArgumentParser
 import ServerConfig
 package import StrataClient
 

@@ -1,8 +1,8 @@
+// `Server cluster`: who the members are, and how they change. Talks to any node over HTTP and prints a table or one
+// line.
 package import ArgumentParser
 import Base
 import Foundation
-// `Server cluster`: who the members are, and how they change. Talks to any node over HTTP and prints a table or one
-// line.
 import FrontEndKit
 import ServerConfig
 

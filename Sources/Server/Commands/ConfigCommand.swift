@@ -1,7 +1,7 @@
-package import ArgumentParser
-import Base
 // `Server config`: shows a node's effective settings and their sources, checks a configuration file, and prints the
 // reference page. It starts nothing, creates no folder, and never prints a secret.
+package import ArgumentParser
+import Base
 import ServerConfig
 
 package struct ConfigCommand: AsyncParsableCommand {

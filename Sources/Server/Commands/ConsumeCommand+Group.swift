@@ -1,6 +1,6 @@
-import ArgumentParser
 // `Server consume --group`: prints records as a member of a consumer group. When interrupted, it leaves the group, so
 // that the other members take over at once.
+import ArgumentParser
 import ServerConfig
 import StrataClient
 import UnixSignals

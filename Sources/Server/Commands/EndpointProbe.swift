@@ -1,9 +1,9 @@
+// Checks that a gRPC server listens at one of the given addresses. If none does, a command fails early instead of
+// retrying until its request times out. The probe doesn't check that the server can serve requests.
 import Glibc
 import NIOCore
 import NIOPosix
 import NIOSSL
-// Checks that a gRPC server listens at one of the given addresses. If none does, a command fails early instead of
-// retrying until its request times out. The probe doesn't check that the server can serve requests.
 import ServerConfig
 import StrataClient
 

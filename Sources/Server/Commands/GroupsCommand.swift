@@ -1,6 +1,6 @@
+// `Server groups`: shows consumer groups with their assignments and lag, and resets their offsets.
 package import ArgumentParser
 import Base
-// `Server groups`: shows consumer groups with their assignments and lag, and resets their offsets.
 import ServerConfig
 import StrataClient
 import Synchronization

@@ -1,6 +1,6 @@
+// One HTTP request of a command to a node, and its JSON answer.
 import AsyncHTTPClient
 import Foundation
-// One HTTP request of a command to a node, and its JSON answer.
 import FrontEndKit
 import NIOCore
 import NIOHTTP1

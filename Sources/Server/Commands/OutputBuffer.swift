@@ -1,7 +1,7 @@
-import Glibc
 // Buffered standard output for commands that print many lines. The buffer is flushed when it is full, and after a short
 // delay because a user may be watching. A failed write is an error, unless the reader has closed the pipe, as `head`
 // does: then the command ends normally.
+import Glibc
 import ServerConfig
 import Synchronization
 

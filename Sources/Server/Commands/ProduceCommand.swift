@@ -1,7 +1,7 @@
-package import ArgumentParser
-import Glibc
 // `Server produce`: appends messages from the command line, a file or standard input, and prints the offset of each. It
 // prints `?` if the receipt has no offset. Retries are left to `Producer`.
+package import ArgumentParser
+import Glibc
 import ServerConfig
 import StrataClient
 import Synchronization

@@ -1,6 +1,6 @@
-import Glibc
 // The output of `Server produce`: each message's partition and offset in input order, and progress on a terminal. It
 // awaits every receipt, so that no failure is missed.
+import Glibc
 import ServerConfig
 import StrataClient
 import Synchronization

@@ -1,7 +1,7 @@
+// The output formats of `Server consume`, and the argument types of `consume` and `produce`.
 import ArgumentParser
 import Foundation
 import NIOCore
-// The output formats of `Server consume`, and the argument types of `consume` and `produce`.
 import ServerConfig
 import StrataClient
 

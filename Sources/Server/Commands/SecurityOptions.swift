@@ -1,5 +1,5 @@
-import ArgumentParser
 // The flags with which a command reaches a secured node. None of them takes a secret: they name files.
+import ArgumentParser
 import ServerConfig
 import StrataClient
 import Synchronization

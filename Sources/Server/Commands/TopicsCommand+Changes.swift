@@ -1,6 +1,6 @@
+// The subcommands of `Server topics`: equivalents of its flags, and all changes to topics and their placement.
 import ArgumentParser
 import Base
-// The subcommands of `Server topics`: equivalents of its flags, and all changes to topics and their placement.
 import ServerConfig
 import StrataClient
 

@@ -1,7 +1,7 @@
-package import ArgumentParser
-import Base
 // `Server topics`: lists, creates and describes topics with `--list`, `--create` and `--describe`. All other operations
 // are subcommands; see TopicsCommand+Changes.swift.
+package import ArgumentParser
+import Base
 import ServerConfig
 import StrataClient
 

@@ -1,9 +1,9 @@
+// `Server users`: who may call the cluster, and what they may do. Talks to any node over HTTP and prints a table or one
+// line. It never takes a secret as an argument, and prints none but a new token.
 import AccessControl
 package import ArgumentParser
 import Base
 import Foundation
-// `Server users`: who may call the cluster, and what they may do. Talks to any node over HTTP and prints a table or one
-// line. It never takes a secret as an argument, and prints none but a new token.
 import FrontEndKit
 import ServerConfig
 import StrataClient

@@ -1,11 +1,11 @@
+// The console's lists of topics and consumer groups. Offsets and sizes come from the replicas on this node. A figure
+// that the node does not know is left out or marked; it must never be shown as zero.
 import AccessControl
 import Broker
 import Cluster
 import ConsumerGroups
 import FrontEndKit
 import GroupService
-// The console's lists of topics and consumer groups. Offsets and sizes come from the replicas on this node. A figure
-// that the node does not know is left out or marked; it must never be shown as zero.
 import PeerNetworking
 import ServerRuntime
 import StrataNode

@@ -1,3 +1,5 @@
+// The console's paths; Docs/Console.md lists them. For members and leaders the page uses `/cluster`, as the command
+// line does. A route must never show or change more than the caller could through another front end.
 import AccessControl
 import Broker
 import Cluster
@@ -7,8 +9,6 @@ package import HTTPFrontEnd
 import HTTPTypes
 import Hummingbird
 import NIOCore
-// The console's paths; Docs/Console.md lists them. For members and leaders the page uses `/cluster`, as the command
-// line does. A route must never show or change more than the caller could through another front end.
 import ServerRuntime
 
 extension Console {

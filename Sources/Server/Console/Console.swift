@@ -1,3 +1,5 @@
+// The web console (Docs/Console.md) as a service. While a stream is open, it samples the node once a second for all
+// streams together. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
 import Broker
 import Cluster
 import FileIO
@@ -6,8 +8,6 @@ package import FrontEndKit
 import NIOCore
 import Raft
 package import ServerConfig
-// The web console (Docs/Console.md) as a service. While a stream is open, it samples the node once a second for all
-// streams together. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
 package import ServerRuntime
 import ServiceLifecycle
 import StrataNode

@@ -1,7 +1,7 @@
-import Cluster
-import Foundation
 // One event of `/console/events`: the node's view of itself and of its cluster. Each event is complete and counters are
 // totals, so a reader may miss events. It must hold nothing that `read:cluster` does not permit.
+import Cluster
+import Foundation
 import FrontEndKit
 import StrataNode
 import Telemetry

@@ -1,10 +1,10 @@
+// One page of the console's key browser, read from the state that this node has applied. It must never reveal a key
+// that the caller may not read, not even as the start of the next page, nor one of the store's own keys.
 import AccessControl
 import Crypto
 import Foundation
 import KeyValue
 import NIOCore
-// One page of the console's key browser, read from the state that this node has applied. It must never reveal a key
-// that the caller may not read, not even as the start of the next page, nor one of the store's own keys.
 import ServerConfig
 import Storage
 

@@ -1,8 +1,8 @@
-import AccessControl
-import Foundation
 // Applies ``GRPCRules`` to each call: it identifies the caller, checks each message, counts the rates, and records
 // administrative calls. The services behind it never see an unchecked message, and no stranger's message is decoded for
 // them. `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
+import AccessControl
+import Foundation
 package import FrontEndKit
 import GRPCCore
 import ServerConfig

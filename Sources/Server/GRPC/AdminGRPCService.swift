@@ -1,6 +1,6 @@
+// The administration of topics over gRPC: it only translates. Every refusal is a status that carries the error's code.
 package import Broker
 import Cluster
-// The administration of topics over gRPC: it only translates. Every refusal is a status that carries the error's code.
 package import FrontEndKit
 import GRPCCore
 package import StrataClient

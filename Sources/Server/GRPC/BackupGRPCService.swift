@@ -1,7 +1,7 @@
-import Cluster
-import Foundation
 // Streams copies of a node's groups over gRPC. A chunk is read from disk only after the previous one was sent, so that
 // a slow reader delays only its own copy.
+import Cluster
+import Foundation
 package import FrontEndKit
 import GRPCCore
 import Raft

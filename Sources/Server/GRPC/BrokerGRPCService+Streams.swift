@@ -1,9 +1,9 @@
+// The broker's streams: pipelined produce, and consuming as records or as whole batches.
 import AccessControl
 import Base
 import Broker
 import Cluster
 import Foundation
-// The broker's streams: pipelined produce, and consuming as records or as whole batches.
 import FrontEndKit
 import GRPCCore
 import Records

@@ -1,10 +1,10 @@
+// The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
+// leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
 import AccessControl
 import Base
 package import Broker
 import Cluster
 import Foundation
-// The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
-// leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
 package import FrontEndKit
 import GRPCCore
 import StrataProtocol

@@ -1,6 +1,6 @@
-package import Cluster
 // The gRPC listener as a service: clients' and peers' calls on one port. Peer streams never end by themselves, so a
 // graceful stop gives running calls a moment and then closes what is left.
+package import Cluster
 package import FrontEndKit
 package import GRPCCore
 import GRPCNIOTransportHTTP2

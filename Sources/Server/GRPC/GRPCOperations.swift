@@ -1,7 +1,7 @@
-import Base
-import Cluster
 // Maps gRPC calls to the operations of `RequestMetrics`. An interceptor counts unary calls. The services themselves
 // count stream messages, and calls that map to more than one operation.
+import Base
+import Cluster
 package import FrontEndKit
 import GRPCCore
 import StrataProtocol

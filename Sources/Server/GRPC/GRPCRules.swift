@@ -1,9 +1,9 @@
-import AccessControl
-import Broker
-import Foundation
 // What each gRPC method asks of its caller. A method without a rule is refused. The rules for topics and groups follow
 // Kafka's: a member of a group needs `read` on the group and on its topics. A refusal must never depend on whether a
 // topic or a group exists.
+import AccessControl
+import Broker
+import Foundation
 import FrontEndKit
 import GRPCCore
 import KeyValue

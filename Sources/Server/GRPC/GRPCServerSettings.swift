@@ -1,6 +1,6 @@
-import Cluster
 // The tuning of the gRPC listener. The transport's defaults suit neither small round trips (they delay a flush by
 // 100 µs) nor bulk transfers (a 64 KiB window).
+import Cluster
 import FrontEndKit
 import GRPCCore
 import GRPCNIOTransportHTTP2

@@ -1,11 +1,11 @@
+// Consumer groups over gRPC: it only translates. Refusals are data with Kafka's numbers; a request that reaches a node
+// that does not coordinate the group is answered with the one that does. Lists show only the groups and topics for
+// which the caller has a permission.
 import AccessControl
 import Base
 import Broker
 import Cluster
 import ConsumerGroups
-// Consumer groups over gRPC: it only translates. Refusals are data with Kafka's numbers; a request that reaches a node
-// that does not coordinate the group is answered with the one that does. Lists show only the groups and topics for
-// which the caller has a permission.
 package import FrontEndKit
 import GRPCCore
 package import GroupService

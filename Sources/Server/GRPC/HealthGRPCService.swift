@@ -1,6 +1,6 @@
-package import Cluster
 // The standard health check of gRPC, for Kubernetes, load balancers and client libraries. It says what `/readyz` says
 // over HTTP: whether this node can serve now.
+package import Cluster
 import FrontEndKit
 package import GRPCCore
 package import StrataProtocol

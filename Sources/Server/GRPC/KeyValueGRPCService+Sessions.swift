@@ -1,5 +1,5 @@
-import Cluster
 // Sessions and increments over gRPC.
+import Cluster
 import FrontEndKit
 import GRPCCore
 import KeyValue

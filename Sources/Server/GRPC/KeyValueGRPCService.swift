@@ -1,7 +1,7 @@
-import Cluster
-import Foundation
 // The key-value store over gRPC. It only translates: a request that reaches a follower is forwarded by the store
 // itself.
+import Cluster
+import Foundation
 package import FrontEndKit
 import GRPCCore
 package import KeyValue

@@ -1,7 +1,7 @@
-import Broker
-import Cluster
 // Finds the offset for a timestamp by binary search: about twenty fetches for a million batches. It assumes that batch
 // timestamps ascend. If producers' clocks differ, the result may be early or late by that difference.
+import Broker
+import Cluster
 import FrontEndKit
 import Records
 import StrataProtocol

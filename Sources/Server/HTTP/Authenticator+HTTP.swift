@@ -1,10 +1,10 @@
+// Admits an HTTP request by its head alone: its site, its credentials, the route's permission, and the rates. No body
+// is read for a request that is refused. Strangers must never use up the rates of users.
 import AccessControl
 import FrontEndKit
 import HTTPTypes
 import Hummingbird
 import NIOCore
-// Admits an HTTP request by its head alone: its site, its credentials, the route's permission, and the rates. No body
-// is read for a request that is refused. Strangers must never use up the rates of users.
 import ServerConfig
 
 extension Authenticator {

@@ -1,6 +1,6 @@
-import Foundation
 // Strict reading of a request's JSON body, by field name and type. An unknown field is refused, never skipped: an
 // ignored `ttl` would silently create a key that never expires.
+import Foundation
 package import FrontEndKit
 import HTTPTypes
 package import Hummingbird

@@ -1,5 +1,5 @@
-import Base
 // Maps each HTTP path to an operation of `RequestMetrics`.
+import Base
 package import FrontEndKit
 import HTTPTypes
 import Hummingbird

@@ -1,8 +1,8 @@
+// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. An
+// unsupported method gets 405 with `Allow`. Where credentials are required, they are checked before a 404 or 405.
 package import AccessControl
 import Base
 import Cluster
-// Fills Hummingbird's router. Each route states who may use it, and no handler runs before that is checked. An
-// unsupported method gets 405 with `Allow`. Where credentials are required, they are checked before a 404 or 405.
 package import FrontEndKit
 package import HTTPTypes
 package import Hummingbird

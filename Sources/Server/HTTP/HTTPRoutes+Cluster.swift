@@ -1,6 +1,3 @@
-import AccessControl
-import Cluster
-import Foundation
 // The members of the cluster over HTTP:
 //
 //   GET     /cluster                                   who they are, and who leads what
@@ -9,6 +6,9 @@ import Foundation
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
 // Any node answers. A change of members returns once the desired membership is stored; the groups reconcile later.
+import AccessControl
+import Cluster
+import Foundation
 import FrontEndKit
 import HTTPTypes
 package import Hummingbird

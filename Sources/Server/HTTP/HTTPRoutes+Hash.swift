@@ -1,8 +1,8 @@
-package import Cluster
 // `GET /hash?group=kv[&index=N][&from=M]`: a hash of a group's replicated state, for comparing nodes. `group` is `kv`,
 // `controller` or a partition's group as metrics name it (`partition-16`, or `16`). With `index`, the node waits until
 // that entry is applied. A partition is hashed through that entry; the other groups are hashed as they are then, which
 // may be further. `applied` in the answer is the index that was hashed.
+package import Cluster
 import FrontEndKit
 import Hummingbird
 import ServerConfig

@@ -1,9 +1,9 @@
-import AccessControl
-import Cluster
 // Keys and values over HTTP. A key is given in the query (percent-escaped `key`, or `keyBase64`) or else in a JSON body
 // (`{"key":…}` or `{"keyBase64":…}`). Long keys belong in the body, which accepts every legal key; a query is limited
 // by `HTTPConnectionHandler.headFieldBytesMax`. A body gives a value as `value` or `valueBase64`. `/get` also accepts
 // `consistency=lease`, or `consistency=stale` with an optional `maxStaleness=<ms>`.
+import AccessControl
+import Cluster
 import FrontEndKit
 import HTTPTypes
 package import Hummingbird

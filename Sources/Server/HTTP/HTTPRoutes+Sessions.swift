@@ -1,5 +1,3 @@
-import AccessControl
-import Cluster
 // Sessions and increments over HTTP:
 //
 //   POST       /session                           {"success":true,"client":N}
@@ -9,6 +7,8 @@ import Cluster
 // A write belongs to a session if it has `client` and `sequence` (and optionally `acknowledged`). Give each in the
 // query or in the body. A retry with the same `client` and `sequence` is not applied again, and gets the first answer
 // while the session remembers it. See Docs/Sessions.md.
+import AccessControl
+import Cluster
 import FrontEndKit
 import Hummingbird
 import KeyValue

@@ -1,5 +1,3 @@
-package import Cluster
-import Foundation
 // What each path of the HTTP front end does:
 //
 //   POST      /set      {"key","value"}        {"success":true,"index":N}
@@ -16,6 +14,8 @@ import Foundation
 // These paths allow HEAD wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of
 // keys and values. A route must never report success before the store does. A route that reads its query or its body
 // refuses unknown names there. A route that changes something checks both.
+package import Cluster
+import Foundation
 package import FrontEndKit
 import HTTPTypes
 package import Hummingbird

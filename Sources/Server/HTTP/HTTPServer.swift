@@ -1,6 +1,6 @@
-package import Cluster
 // The HTTP front end as a service: Hummingbird with our routes, bound to one address. It starts listening when it is
 // run and ends, after the requests in flight, when the group that runs it shuts down.
+package import Cluster
 package import FrontEndKit
 import Hummingbird
 import HummingbirdCore

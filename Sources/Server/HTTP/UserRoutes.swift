@@ -1,6 +1,3 @@
-package import AccessControl
-import Cluster
-import Foundation
 // Users, roles and tokens over HTTP:
 //
 //   POST    /bootstrap               {"token","name","password"}     makes the first administrator, once
@@ -14,6 +11,9 @@ import Foundation
 //
 // All but the first two need `manage:users`, whose holder can give any role to anybody. Each change is audited. No
 // answer may show a hash, and no audit event a secret.
+package import AccessControl
+import Cluster
+import Foundation
 package import FrontEndKit
 import HTTPTypes
 import Hummingbird

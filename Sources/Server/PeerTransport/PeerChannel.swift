@@ -1,6 +1,6 @@
-package import Cluster
 // The interface between `PeerNetwork`, which tracks connected peers, and the transports, which carry bytes. Both
 // transports separate control traffic from bulk traffic, are bounded, and drop rather than wait.
+package import Cluster
 package import Raft
 
 /// The outgoing channel to one connected peer.

@@ -1,8 +1,8 @@
-import Base
-package import Cluster
 // Holds this node's identity and decides which peers it admits, while the cluster forms and as its members change. Both
 // sides of the handshake use it, on every transport. It must reveal the members only to a member, or to a node that is
 // forming a cluster with this one.
+import Base
+package import Cluster
 package import FrontEndKit
 import Raft
 package import ServerConfig

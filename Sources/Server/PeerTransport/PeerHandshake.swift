@@ -1,10 +1,10 @@
+// The gRPC handshake, which identifies the node at an address before any other message is sent. It repeats until both
+// nodes belong to one formed cluster, or one of them refuses.
 import Cluster
 import GRPCCore
 package import GRPCNIOTransportHTTP2
 import NIOCore
 import NIOPosix
-// The gRPC handshake, which identifies the node at an address before any other message is sent. It repeats until both
-// nodes belong to one formed cluster, or one of them refuses.
 package import ServerConfig
 package import StrataClient
 import StrataProtocol

@@ -1,3 +1,7 @@
+// A node's connections to its peers. One task per address connects, shakes hands over gRPC, and keeps a channel of the
+// chosen transport open. When a connection breaks, the task tells the host at once that the peer may be dead, and
+// reconnects after a short random pause. When a peer falls silent, the task keeps the connection and dials a second one
+// until either works. That way a healed network need not wait for the old connection's TCP timers.
 import Base
 package import Cluster
 import GRPCCore
@@ -7,10 +11,6 @@ package import Logging
 package import NIOCore
 import NIOPosix
 package import Raft
-// A node's connections to its peers. One task per address connects, shakes hands over gRPC, and keeps a channel of the
-// chosen transport open. When a connection breaks, the task tells the host at once that the peer may be dead, and
-// reconnects after a short random pause. When a peer falls silent, the task keeps the connection and dials a second one
-// until either works. That way a healed network need not wait for the old connection's TCP timers.
 package import ServerConfig
 package import StrataClient
 import StrataProtocol

@@ -1,3 +1,5 @@
+// Assembles the services of one node in start order. Later services may use earlier ones. They stop in reverse:
+// leadership is handed over first, then the listeners close, then the node stops.
 import Cluster
 import FileIO
 import FrontEndKit
@@ -10,8 +12,6 @@ import RESPFrontEnd
 import ServerConfig
 import ServerRuntime
 import ServiceLifecycle
-// Assembles the services of one node in start order. Later services may use earlier ones. They stop in reverse:
-// leadership is handed over first, then the listeners close, then the node stops.
 import WebConsole
 
 struct NodeStack {

@@ -1,3 +1,5 @@
+// `Server` without a subcommand: reads the settings, opens the data folder, and runs a node with its listeners until
+// SIGTERM or SIGINT. Settings, listen addresses and certificates are checked before the data folder is created.
 import ArgumentParser
 import Cluster
 import Configuration
@@ -7,8 +9,6 @@ import FrontEndKit
 import IOBackend
 import Logging
 import ServerConfig
-// `Server` without a subcommand: reads the settings, opens the data folder, and runs a node with its listeners until
-// SIGTERM or SIGINT. Settings, listen addresses and certificates are checked before the data folder is created.
 import ServerRuntime
 import ServiceLifecycle
 import StrataNode

@@ -1,10 +1,10 @@
+// Who a RESP connection belongs to, and which of its commands may run. Each command is screened once, in the order of
+// arrival. A stranger can only sign in (AUTH, HELLO with AUTH) or QUIT. It lives on its connection's event loop.
 import AccessControl
 import Cluster
 import FrontEndKit
 import KeyValue
 import NIOCore
-// Who a RESP connection belongs to, and which of its commands may run. Each command is screened once, in the order of
-// arrival. A stranger can only sign in (AUTH, HELLO with AUTH) or QUIT. It lives on its connection's event loop.
 import ServerConfig
 
 /// The access control of one connection.

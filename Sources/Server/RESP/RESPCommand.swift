@@ -1,6 +1,6 @@
-import Cluster
 // Turns a parsed command into a request for the store, or into an immediate reply. It knows the commands' syntax, but
 // nothing of sockets or the store. A malformed command becomes an error reply.
+import Cluster
 import FrontEndKit
 import KeyValue
 

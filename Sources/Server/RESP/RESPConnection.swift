@@ -1,11 +1,11 @@
-import Base
-import Cluster
 // One RESP connection: parses requests, runs them concurrently in the store, and writes the answers in request order.
 // Everything runs on the connection's event loop; nothing blocks or awaits.
 //
 // Requests appear to run one after the other. Reads overlap with reads, and writes with writes, which the store applies
 // in submission order. A read waits for earlier writes, and a write for earlier reads. No answer is dropped because the
 // client stopped sending, and all buffers are bounded.
+import Base
+import Cluster
 import FrontEndKit
 import KeyValue
 import NIOCore

@@ -1,5 +1,5 @@
-package import Cluster
 // The RESP front end as a service: binds, serves, and on shutdown lets every connection answer what is in flight.
+package import Cluster
 package import FrontEndKit
 package import KeyValue
 package import Logging

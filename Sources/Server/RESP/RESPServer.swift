@@ -1,6 +1,6 @@
-import Cluster
 // The RESP listener: binds a port, gives each connection its handler, counts them, and ends them in order. It speaks
 // the part of Redis's protocol that a key-value store needs; it must never keep a connection open past `close()`.
+import Cluster
 import FrontEndKit
 import KeyValue
 import NIOCore

@@ -1,8 +1,8 @@
+// Makes a node's authenticator from its configuration. A node that was told to keep an audit log must never start with
+// a path that it can't write, unless the reason is a full disk.
 import Cluster
 package import FrontEndKit
 package import Logging
-// Makes a node's authenticator from its configuration. A node that was told to keep an audit log must never start with
-// a path that it can't write, unless the reason is a full disk.
 import PeerNetworking
 package import ServerConfig
 

@@ -1,7 +1,7 @@
-import Base
-import Cluster
 // Writes the engine's diagnostics to the log, rate-limited per kind, so that a repeating problem can't fill the log or
 // the disk. The next line of a kind reports how many were suppressed.
+import Base
+import Cluster
 import FrontEndKit
 import Logging
 import Synchronization

@@ -1,9 +1,9 @@
-import Base
-import Glibc
-package import Logging
 // Ends the process on the first fatal error from any thread. The error is logged at once. Services get a short time to
 // answer their clients; then the process exits with status 1, even if they aren't done. A slow service must not keep a
 // node alive that can't trust its disk.
+import Base
+import Glibc
+package import Logging
 package import ServerConfig
 import Synchronization
 

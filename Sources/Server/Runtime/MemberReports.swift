@@ -1,10 +1,10 @@
+// Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
+// and doesn't delay the others.
 package import Cluster
 import Foundation
 package import FrontEndKit
 import GRPCCore
 import GRPCNIOTransportHTTP2
-// Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
-// and doesn't delay the others.
 import PeerNetworking
 package import Raft
 package import ServerConfig

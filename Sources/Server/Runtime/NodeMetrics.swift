@@ -1,8 +1,8 @@
+// A node's metrics. Instruments are created once, each with a help text. The states of groups are read from the status
+// table on each scrape.
 import Broker
 package import Cluster
 import CoreMetrics
-// A node's metrics. Instruments are created once, each with a help text. The states of groups are read from the status
-// table on each scrape.
 package import FrontEndKit
 import GroupService
 package import Logging

@@ -1,3 +1,5 @@
+// The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
+// thread. They connect the engine, which never waits, to the disk, the clock and the peers.
 package import AccessControl
 import Base
 package import Broker
@@ -8,8 +10,6 @@ import Foundation
 import GroupService
 import KeyValue
 package import Logging
-// The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
-// thread. They connect the engine, which never waits, to the disk, the clock and the peers.
 import PeerNetworking
 import Raft
 import ReplicatedStore

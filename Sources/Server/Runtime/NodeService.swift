@@ -1,9 +1,9 @@
+// The node as a service: forms or joins its cluster, runs until it is told to stop or its storage fails, and ends in
+// order. Owns the data folder's lock for as long as anything may write there.
 import Base
 import Cluster
 package import FileIO
 package import Logging
-// The node as a service: forms or joins its cluster, runs until it is told to stop or its storage fails, and ends in
-// order. Owns the data folder's lock for as long as anything may write there.
 package import PeerNetworking
 import PosixIO
 import Raft

@@ -1,10 +1,10 @@
+// Ends the connections of members that were removed, on a node with TLS. A removed member opens no new lane from the
+// moment of its removal. Its open lanes must never be cut while a group still counts it: it may hold the only replica
+// of a partition, or be needed for the majority that lets it go.
 import Broker
 import Cluster
 import FrontEndKit
 package import Logging
-// Ends the connections of members that were removed, on a node with TLS. A removed member opens no new lane from the
-// moment of its removal. Its open lanes must never be cut while a group still counts it: it may hold the only replica
-// of a partition, or be needed for the majority that lets it go.
 import PeerNetworking
 import Raft
 import ServiceLifecycle

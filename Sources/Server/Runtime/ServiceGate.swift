@@ -1,10 +1,10 @@
+// Forwards the front ends' requests to the node's services. While the cluster is forming or the node is starting, it
+// reports the status itself. Other requests fail as unavailable, which guarantees that nothing was written.
 package import AccessControl
 package import Broker
 package import Cluster
 import FrontEndKit
 package import KeyValue
-// Forwards the front ends' requests to the node's services. While the cluster is forming or the node is starting, it
-// reports the status itself. Other requests fail as unavailable, which guarantees that nothing was written.
 package import PeerNetworking
 import Storage
 import StrataNode

@@ -1,8 +1,8 @@
+// A log writer: a thread that drains its queue, joins each group's appends so that they share a sync, and tells the
+// host. Requests that arrive during a sync form the next batch (group commit). It never retries a failed write or sync.
 import Base
 import Cluster
 import Foundation
-// A log writer: a thread that drains its queue, joins each group's appends so that they share a sync, and tells the
-// host. Requests that arrive during a sync form the next batch (group commit). It never retries a failed write or sync.
 import PeerNetworking
 import Synchronization
 

@@ -1,5 +1,5 @@
-@testable import FrontEndKit
 // JSON from strangers and operators: the reader alone, the fields of a request's body, a configuration file.
+@testable import FrontEndKit
 @testable import ServerConfig
 
 func jsonTargets() -> [FuzzTarget] {

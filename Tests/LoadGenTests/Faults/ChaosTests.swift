@@ -1,6 +1,6 @@
+// Tests seeded fault schedules, bit flips and their reversal, and the parsing of Raft terms.
 import ArgumentParser
 import Base
-// Tests seeded fault schedules, bit flips and their reversal, and the parsing of Raft terms.
 import CommandOptions
 import Foundation
 import LabKit

@@ -1,5 +1,5 @@
-import ArgumentParser
 // The commands' options: the names accepted with one dash match the declared ones, and contradictions are refused.
+import ArgumentParser
 import CommandOptions
 import Foundation
 import Testing

@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // Replaces a member under load: removes the node (running or dead), wipes its folder, and adds it as a new member. The
 // step ends when the node votes in every group again.
+import Base
+import LabKit
 package import LoadCore
 
 extension Nemesis {

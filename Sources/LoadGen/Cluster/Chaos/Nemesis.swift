@@ -1,9 +1,9 @@
-import Base
-import Glibc
-import LabKit
 // Injects scheduled faults into an embedded cluster, one at a time, and waits for recovery after each. The run fails if
 // an undisturbed node exits or a node does not catch up in time. Runs on the main thread, the only thread that starts
 // and stops processes.
+import Base
+import Glibc
+import LabKit
 package import LoadCore
 
 package struct Nemesis {

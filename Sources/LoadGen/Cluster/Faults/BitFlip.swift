@@ -1,9 +1,9 @@
+// One bit of one `.log` or `.sst` file of a node that is down, flipped and flipped back. Each file's last 16 KiB are
+// spared, because a log's damaged last frame may look like a torn one. The bit may lie in a log's unused space.
 import Base
 import Foundation
 import Glibc
 import LabKit
-// One bit of one `.log` or `.sst` file of a node that is down, flipped and flipped back. Each file's last 16 KiB are
-// spared, because a log's damaged last frame may look like a torn one. The bit may lie in a log's unused space.
 import LoadCore
 
 struct BitFlip: Hashable, Sendable {

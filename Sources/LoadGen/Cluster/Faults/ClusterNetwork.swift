@@ -1,5 +1,5 @@
-import LabKit
 // The network between the nodes of the embedded cluster, and its partitions.
+import LabKit
 import LoadCore
 
 /// How nodes reach each other.

@@ -1,7 +1,7 @@
+// The interface between failover trials and a cluster, embedded or external.
 import Base
 package import Glibc
 import LabKit
-// The interface between failover trials and a cluster, embedded or external.
 package import LoadCore
 import StrataClient
 

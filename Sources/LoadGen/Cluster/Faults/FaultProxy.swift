@@ -1,10 +1,10 @@
-import Base
-import Glibc
-import LabKit
 // A TCP proxy for all connections between the nodes of the embedded cluster. It can cut or delay one direction and
 // break connections, without root. Each directed pair of nodes has its own loopback address, so the proxy knows sender
 // and receiver without parsing traffic. A cut that leaves connections open (`LinkCut`) loses no bytes: they arrive
 // after it heals, as with TCP retransmission.
+import Base
+import Glibc
+import LabKit
 import LoadCore
 import Synchronization
 

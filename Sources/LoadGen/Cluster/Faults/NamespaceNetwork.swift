@@ -1,9 +1,9 @@
-import Foundation
-import Glibc
-import LabKit
 // A kernel network for the embedded cluster: one network namespace per node, all on one bridge. A cut routes packets
 // into an unused veth pair. Packets and acknowledgements are dropped silently, and TCP's timers decide when a healed
 // connection resumes. Needs root and iproute2.
+import Foundation
+import Glibc
+import LabKit
 import LoadCore
 
 /// Namespaces of one cluster. Used by the main thread only.

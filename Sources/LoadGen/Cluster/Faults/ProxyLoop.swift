@@ -1,8 +1,8 @@
+// The fault proxy's poll(2) loop: accepts, reads, delays and writes. It stops reading a direction whose buffer is full,
+// so a cut or slow link applies backpressure to its sender, as a real link does.
 import Base
 import Glibc
 import LabKit
-// The fault proxy's poll(2) loop: accepts, reads, delays and writes. It stops reading a direction whose buffer is full,
-// so a cut or slow link applies backpressure to its sender, as a real link does.
 import LoadCore
 
 /// Owned by the proxy's thread.

@@ -1,7 +1,7 @@
-import Base
-import Glibc
 // A key-value server whose answers come at times that are known beforehand, so that what LoadGen reports of it can be
 // compared with the truth. Real sockets, one thread, a dictionary.
+import Base
+import Glibc
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,6 +1,6 @@
+// Checks LoadGen's timing and statistics against scripted servers whose response times can be calculated.
 import Base
 import LabKit
-// Checks LoadGen's timing and statistics against scripted servers whose response times can be calculated.
 import LabScenarios
 import LoadCore
 import Synchronization

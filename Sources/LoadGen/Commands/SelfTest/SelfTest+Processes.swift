@@ -1,10 +1,10 @@
+// The checks of LoadGen as a process: its exit code, and what it leaves behind when it is killed. They start this very
+// program again.
 import Base
 import Foundation
 import Glibc
 import LabCluster
 import LabKit
-// The checks of LoadGen as a process: its exit code, and what it leaves behind when it is killed. They start this very
-// program again.
 import LabScenarios
 import LoadCore
 

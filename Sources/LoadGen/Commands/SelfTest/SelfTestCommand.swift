@@ -1,8 +1,8 @@
+// `LoadGen selftest`: does the instrument tell the truth? Takes some seconds, needs nothing but a Server beside
+// LoadGen, and prints one line for each check.
 import ArgumentParser
 import Base
 import Foundation
-// `LoadGen selftest`: does the instrument tell the truth? Takes some seconds, needs nothing but a Server beside
-// LoadGen, and prints one line for each check.
 import LabCluster
 import LabKit
 import LoadCore

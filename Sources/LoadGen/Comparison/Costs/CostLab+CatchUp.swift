@@ -1,7 +1,7 @@
-import Base
-import Glibc
 // Measures the catch-up of a member that lacks `--mib` of data: the transfer rate relative to the disk's, and the
 // effect on client latency. One transfer may be too short for a p99, so the writes of all rounds are pooled.
+import Base
+import Glibc
 import LabCluster
 import LabKit
 import LoadCore

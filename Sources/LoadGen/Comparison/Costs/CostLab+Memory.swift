@@ -1,6 +1,6 @@
-import Foundation
 // Checks the storage engine's memory against its budget. One process per allocator runs a mixed load over more data
 // than fits. Peak and steady memory are the kernel's figures for the whole process.
+import Foundation
 import LabCluster
 import LabKit
 import LoadCore

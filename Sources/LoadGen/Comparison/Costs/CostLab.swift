@@ -1,8 +1,8 @@
+// Measures the requested costs, each in its own cluster or process, and stores the results. A failed measurement is
+// reported and does not stop the others. Must be used on the main thread, which starts the processes.
 import Base
 import Foundation
 import Glibc
-// Measures the requested costs, each in its own cluster or process, and stores the results. A failed measurement is
-// reported and does not stop the others. Must be used on the main thread, which starts the processes.
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,5 +1,5 @@
-import LabKit
 // The result of `LoadGen costs`, with every sample, and its output formats.
+import LabKit
 import LoadCore
 import Telemetry
 

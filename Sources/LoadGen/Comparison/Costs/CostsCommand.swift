@@ -1,8 +1,8 @@
+// `LoadGen costs`: measures the resources that a cluster and a store need, in counts rather than rates. The command
+// line is validated before anything is built or started.
 package import ArgumentParser
 import Foundation
 import LabKit
-// `LoadGen costs`: measures the resources that a cluster and a store need, in counts rather than rates. The command
-// line is validated before anything is built or started.
 import LabScenarios
 package import LoadCore
 

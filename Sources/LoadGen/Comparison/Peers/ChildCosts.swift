@@ -1,7 +1,7 @@
+// The resource usage of a child process, sampled from /proc while it runs and once more before it is reaped.
 import Base
 import Foundation
 import Glibc
-// The resource usage of a child process, sampled from /proc while it runs and once more before it is reaped.
 import LoadCore
 
 struct ChildCosts: Hashable {

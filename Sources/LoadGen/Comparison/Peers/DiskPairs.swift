@@ -1,6 +1,6 @@
-import Foundation
 // The disk backends against fio with the same pattern, depth and sync: 4 KiB, one thread. A ratio of 1 means that a
 // backend costs nothing over fio's own loop.
+import Foundation
 import LabCluster
 import LabKit
 import LoadCore

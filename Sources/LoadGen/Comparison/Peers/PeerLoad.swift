@@ -1,8 +1,8 @@
+// The load that every system of a pair gets: the same closed loop, clients, keys and values, the same clock and
+// histogram. Every value that is read is checked; an error, an unknown outcome or a wrong value fails the measurement.
 import Base
 import Foundation
 import LabKit
-// The load that every system of a pair gets: the same closed loop, clients, keys and values, the same clock and
-// histogram. Every value that is read is checked; an error, an unknown outcome or a wrong value fails the measurement.
 import LabScenarios
 import LoadCore
 

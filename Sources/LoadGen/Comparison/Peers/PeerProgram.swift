@@ -1,6 +1,6 @@
+// The programs of other projects that Strata is measured against, and Debian's packages that hold them.
 import Foundation
 import LabKit
-// The programs of other projects that Strata is measured against, and Debian's packages that hold them.
 package import LoadCore
 
 package enum PeerProgram: String, CaseIterable, Sendable {

@@ -1,7 +1,7 @@
-import Foundation
-import Glibc
 // Redis, etcd and NATS as child processes on loopback, in a folder that the caller removes. Only processes that were
 // started here are stopped. Each is told to make a write durable before it answers, where it can.
+import Foundation
+import Glibc
 import LabCluster
 import LabKit
 import LoadCore

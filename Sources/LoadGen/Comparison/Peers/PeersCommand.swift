@@ -1,10 +1,10 @@
+// `LoadGen peers`: compares Strata with well-known systems. The command line is validated before anything is built or
+// started.
 package import ArgumentParser
 import Foundation
 import LabKit
 import LabScenarios
 package import LoadCore
-// `LoadGen peers`: compares Strata with well-known systems. The command line is validated before anything is built or
-// started.
 import StorageLab
 
 package struct PeersCommand: ParsableCommand, DirectCommand {

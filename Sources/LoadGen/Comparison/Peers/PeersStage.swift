@@ -1,7 +1,7 @@
-import Foundation
-import Glibc
 // Runs `LoadGen peers`: finds the programs, measures every pair in blocks, and prints and stores the result with notes
 // on how the sides differ.
+import Foundation
+import Glibc
 import LabCluster
 import LabKit
 import LoadCore

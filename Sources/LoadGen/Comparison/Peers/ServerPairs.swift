@@ -1,6 +1,6 @@
-import Foundation
 // The pairs that compare Strata's servers with Redis, etcd and NATS, and the durability of each. Every measurement
 // starts new processes in an empty folder.
+import Foundation
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,6 +1,6 @@
-import Foundation
 // The storage engine against RocksDB's db_bench: the same sizes and order of verbs, one process for each group.
 // Groups that begin with "log" keep a write-ahead log; the others have none on either side, as under a replicated log.
+import Foundation
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,7 +1,7 @@
-import Base
-import LabKit
 // Exports live metrics to Prometheus by a scrape endpoint, remote write or a Pushgateway. A run never waits for a
 // receiver; one that fails only misses samples.
+import Base
+import LabKit
 package import LoadCore
 import Synchronization
 

@@ -1,6 +1,6 @@
+// The options for exporting live metrics. Export is off by default.
 import ArgumentParser
 import Foundation
-// The options for exporting live metrics. Export is off by default.
 package import LoadCore
 
 package struct LiveOptions: ParsableArguments {

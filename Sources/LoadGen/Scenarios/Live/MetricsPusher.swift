@@ -1,8 +1,8 @@
+// Pushes a run's metrics to a receiver. Failed requests are not retried: counters are totals, so only resolution is
+// lost. Only the first failure is reported, and the run never waits.
 import AsyncHTTPClient
 import Base
 import Foundation
-// Pushes a run's metrics to a receiver. Failed requests are not retried: counters are totals, so only resolution is
-// lost. Only the first failure is reported, and the run never waits.
 import LabCluster
 import LabKit
 import LoadCore

@@ -1,8 +1,8 @@
-import Base
-import LabKit
 // Offers record batches to a topic at a given rate. Each partition has a schedule of its own; a batch that finds no
 // room waits with its clock running. A batch is done when it is acknowledged, or when a reader of its partition has it.
 // All trials write to one topic, and every batch that was sent is in a ledger.
+import Base
+import LabKit
 package import LoadCore
 import Records
 import StrataClient

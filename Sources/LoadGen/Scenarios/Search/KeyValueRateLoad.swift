@@ -1,6 +1,6 @@
-import Base
 // Offers key-value writes at a given rate. Every key is written once in the whole run, so that all of them can be read
 // back at its end.
+import Base
 package import LabCluster
 import LabKit
 package import LoadCore

@@ -1,6 +1,6 @@
+// What `LoadGen search` and `LoadGen sweep` do, after every option was checked.
 package import ArgumentParser
 package import LabKit
-// What `LoadGen search` and `LoadGen sweep` do, after every option was checked.
 package import LoadCore
 
 /// What is loaded at a given rate.

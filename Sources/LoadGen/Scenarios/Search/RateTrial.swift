@@ -1,6 +1,6 @@
-package import LabKit
 // Evaluates one offered rate: the operations due in a window, their response times, and whether a backlog grew. No
 // operation is dropped; a failed one counts with the time that it waited.
+package import LabKit
 package import LoadCore
 
 /// The operations of an open loop at one rate.

@@ -1,8 +1,8 @@
+// The options shared by the commands that measure a cluster. All are optional. Those that LoadGen only passes on, such
+// as `--io`, are validated by the servers.
 package import ArgumentParser
 import Base
 import Foundation
-// The options shared by the commands that measure a cluster. All are optional. Those that LoadGen only passes on, such
-// as `--io`, are validated by the servers.
 import LabCluster
 import LabKit
 package import LoadCore

@@ -1,6 +1,6 @@
+// The broker's rows: write throughput for batches and single records, read throughput, and delivery latency.
 import Base
 package import LabKit
-// The broker's rows: write throughput for batches and single records, read throughput, and delivery latency.
 package import LoadCore
 
 extension Suite {

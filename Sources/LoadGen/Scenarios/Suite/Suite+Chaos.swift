@@ -1,7 +1,7 @@
-import Base
-import Foundation
 // Chaos: runs writes, records and contended registers under seeded faults. Then checks that all nodes have the same
 // state, that the history is linearizable, and that nothing was lost.
+import Base
+import Foundation
 package import LabCluster
 import LabKit
 package import LoadCore

@@ -1,8 +1,8 @@
+// Runs a suite's steps in order on the main thread, the only thread that starts and stops processes. Even after a
+// failure, the results so far become a report and the child processes are stopped.
 import Base
 import Foundation
 import Glibc
-// Runs a suite's steps in order on the main thread, the only thread that starts and stops processes. Even after a
-// failure, the results so far become a report and the child processes are stopped.
 import LabCluster
 package import LabKit
 package import LoadCore

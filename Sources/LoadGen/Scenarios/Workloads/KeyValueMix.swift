@@ -1,8 +1,8 @@
-import Base
-import LabKit
 // Clients that read, overwrite and add keys in given shares, as the core workloads of YCSB do (Cooper et al., SoCC
 // 2010). Several clients may write one key at once. Every value that is read is checked, also against what had been
 // acknowledged when the read began.
+import Base
+import LabKit
 import LoadCore
 
 /// How many of a hundred operations are of each kind.

@@ -1,8 +1,8 @@
+// `LoadGen run --workers`: the same workload from several processes, for clusters that one generator can't keep busy.
+// Each is a run of its own, with keys and topics of its own, that reads back what it wrote; this one merges them.
 import Base
 import Foundation
 import Glibc
-// `LoadGen run --workers`: the same workload from several processes, for clusters that one generator can't keep busy.
-// Each is a run of its own, with keys and topics of its own, that reads back what it wrote; this one merges them.
 import LabCluster
 import LabKit
 package import LoadCore

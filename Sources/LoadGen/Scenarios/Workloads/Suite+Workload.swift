@@ -1,6 +1,6 @@
-import Base
 // `LoadGen run`: one workload on the same loops as the suites, the search and the sweep, and its row. What was
 // acknowledged is read back afterwards, except records that were produced without acks=quorum.
+import Base
 import LabCluster
 import LabKit
 package import LoadCore

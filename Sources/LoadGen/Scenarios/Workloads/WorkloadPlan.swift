@@ -1,5 +1,5 @@
-package import ArgumentParser
 // The workloads and options of `LoadGen run`. An option that would have no effect on the workload is rejected.
+package import ArgumentParser
 package import LabCluster
 import LabKit
 package import LoadCore

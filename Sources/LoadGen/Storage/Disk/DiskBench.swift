@@ -1,10 +1,10 @@
+// The single-threaded loops of `LoadGen disk`. The file is prepared and synced before timing starts. A short read or a
+// failed operation ends the run, because errors would invalidate the figure.
 import Base
 import FileIO
 import Foundation
 import Glibc
 import IOBackend
-// The single-threaded loops of `LoadGen disk`. The file is prepared and synced before timing starts. A short read or a
-// failed operation ends the run, because errors would invalidate the figure.
 import LabCluster
 import LabKit
 import LoadCore

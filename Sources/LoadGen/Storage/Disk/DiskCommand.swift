@@ -1,9 +1,9 @@
+// The command line of `LoadGen disk`: runs one I/O pattern through one backend, for comparison with fio. Options are
+// validated before any file is touched.
 package import ArgumentParser
 import FileIO
 package import IOBackend
 import LabKit
-// The command line of `LoadGen disk`: runs one I/O pattern through one backend, for comparison with fio. Options are
-// validated before any file is touched.
 package import LoadCore
 
 /// What is done to the file.

@@ -1,6 +1,6 @@
+// `Server backup`: copies a whole cluster into a folder while it serves.
 package import ArgumentParser
 import PosixIO
-// `Server backup`: copies a whole cluster into a folder while it serves.
 import ServerConfig
 
 package struct BackupCommand: AsyncParsableCommand {

@@ -1,10 +1,10 @@
+// Copies all groups of a running cluster, one after the other. The order keeps the copies consistent. Consumer groups
+// come before the partitions, so that each partition's copy has the records that they have read. The controller's state
+// comes after the consumer groups, so that it contains every topic that they name, unless it was deleted.
 import Broker
 import Cluster
 import FileIO
 import Raft
-// Copies all groups of a running cluster, one after the other. The order keeps the copies consistent. Consumer groups
-// come before the partitions, so that each partition's copy has the records that they have read. The controller's state
-// comes after the consumer groups, so that it contains every topic that they name, unless it was deleted.
 import ServerConfig
 import StrataClient
 import StrataNode

@@ -1,8 +1,8 @@
+// `Server recover`: the last resort when a majority of the members is permanently lost. It makes a one-node cluster
+// from the data of one survivor. Without `--accept-data-loss` it changes nothing and explains what would be lost.
 package import ArgumentParser
 import Cluster
 import PosixIO
-// `Server recover`: the last resort when a majority of the members is permanently lost. It makes a one-node cluster
-// from the data of one survivor. Without `--accept-data-loss` it changes nothing and explains what would be lost.
 import ServerConfig
 import StrataNode
 

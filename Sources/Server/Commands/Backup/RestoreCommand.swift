@@ -1,10 +1,10 @@
+// `Server restore`: makes the data folder of a new cluster's first node out of a backup. The folder appears whole or
+// not at all, and only after every file of the backup was read.
 package import ArgumentParser
 import Broker
 import Cluster
 import FileIO
 import PosixIO
-// `Server restore`: makes the data folder of a new cluster's first node out of a backup. The folder appears whole or
-// not at all, and only after every file of the backup was read.
 import ServerConfig
 import StrataNode
 

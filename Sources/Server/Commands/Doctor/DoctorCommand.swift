@@ -1,8 +1,8 @@
+// `Server doctor`: checks whether a machine can run a node with the given options, and suggests fixes. It writes only
+// one temporary file, which it removes.
 package import ArgumentParser
 import Base
 import Foundation
-// `Server doctor`: checks whether a machine can run a node with the given options, and suggests fixes. It writes only
-// one temporary file, which it removes.
 package import ServerConfig
 
 package struct DoctorCommand: AsyncParsableCommand {

@@ -1,8 +1,8 @@
+// The local checks of `Server doctor`: open-file limit, memory, io_uring, disk space and sync latency.
 import FileIO
 import Foundation
 import IOBackend
 import PosixIO
-// The local checks of `Server doctor`: open-file limit, memory, io_uring, disk space and sync latency.
 import ServerConfig
 import StrataNode
 

@@ -1,8 +1,8 @@
+// The network checks of `Server doctor`: the node's ports are free, its peers' names resolve, and the clocks of running
+// peers agree with this machine's.
 import Foundation
 import NIOCore
 import NIOPosix
-// The network checks of `Server doctor`: the node's ports are free, its peers' names resolve, and the clocks of running
-// peers agree with this machine's.
 import ServerConfig
 import StrataClient
 

@@ -1,10 +1,10 @@
+// `Server storage`: looks at the files of stores that are not running. Verification and dumps change nothing; salvage
+// writes into a new folder only. The other repairs change the data folder in place.
 package import ArgumentParser
 import Base
 import FileIO
 import PosixIO
 import SegmentedLog
-// `Server storage`: looks at the files of stores that are not running. Verification and dumps change nothing; salvage
-// writes into a new folder only. The other repairs change the data folder in place.
 import ServerConfig
 import Storage
 import StrataNode

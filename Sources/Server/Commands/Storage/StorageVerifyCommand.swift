@@ -1,9 +1,9 @@
+// `Server storage verify`: checks the files of a stopped node's stores and segmented logs. It changes nothing.
 import ArgumentParser
 import Base
 import FileIO
 import PosixIO
 import SegmentedLog
-// `Server storage verify`: checks the files of a stopped node's stores and segmented logs. It changes nothing.
 import ServerConfig
 import Storage
 import StrataNode

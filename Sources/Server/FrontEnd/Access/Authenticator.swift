@@ -1,8 +1,8 @@
+// Turns the credentials of a request into a ``Caller``, in the same way for every front end. It fails closed: while the
+// node does not know the users, no credentials are right. An answer must never tell whether a user exists.
 package import AccessControl
 import Base
 import Foundation
-// Turns the credentials of a request into a ``Caller``, in the same way for every front end. It fails closed: while the
-// node does not know the users, no credentials are right. An answer must never tell whether a user exists.
 package import ServerConfig
 import Telemetry
 

@@ -1,10 +1,10 @@
+// The one-time token with which the first administrator is made. The operator names its file, or the node makes one in
+// its data folder and removes it after the bootstrap. The token must never reach a log; memory holds only its digest.
 import AccessControl
 import Crypto
 import Foundation
 package import Logging
 import NIOPosix
-// The one-time token with which the first administrator is made. The operator names its file, or the node makes one in
-// its data folder and removes it after the bootstrap. The token must never reach a log; memory holds only its digest.
 import ServerConfig
 import ServiceLifecycle
 import Synchronization

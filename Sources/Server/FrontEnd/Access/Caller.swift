@@ -1,7 +1,7 @@
-package import AccessControl
 // Who makes a request, and what they may do. Each question is answered from the table as it is now, so a removed user,
 // a changed password or a revoked token ends the rights of open connections and running streams too. A caller must
 // never keep a right that the table has taken away.
+package import AccessControl
 import ServerConfig
 import Synchronization
 

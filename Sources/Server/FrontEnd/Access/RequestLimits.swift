@@ -1,6 +1,6 @@
-import Base
 // Limits requests and bytes a second by client address, by user and for the whole node, and connections by user. All
 // front ends share the buckets. A refused request must never count: a client that retries would stay refused for ever.
+import Base
 import ServerConfig
 import Synchronization
 

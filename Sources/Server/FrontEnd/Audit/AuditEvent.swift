@@ -1,10 +1,10 @@
+// One line of the audit log: who did or tried what, from where, and how it ended. Clients choose parts of it, so each
+// field is cut to a bound and escaped. An event must never hold a password, a token or a value.
 import AccessControl
 import Cluster
 import Foundation
 import GRPCCore
 import NIOCore
-// One line of the audit log: who did or tried what, from where, and how it ended. Clients choose parts of it, so each
-// field is cut to a bound and escaped. An event must never hold a password, a token or a value.
 import ServerConfig
 
 /// A failure in the terms of one protocol.

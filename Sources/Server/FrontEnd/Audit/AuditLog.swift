@@ -1,9 +1,9 @@
-import Base
-import Foundation
-package import Logging
 // Writes administrative changes and refused attempts as JSON lines, on a thread of its own. A request never waits for
 // it. Anybody can cause refusals, so they must never push out a change: they have their own bound in the queue, and
 // once they would fill more than half of the file they go to `<file>.refused`. Only changes rotate the file.
+import Base
+import Foundation
+package import Logging
 package import ServerConfig
 import ServiceLifecycle
 import Synchronization

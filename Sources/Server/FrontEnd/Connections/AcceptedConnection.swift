@@ -1,7 +1,7 @@
-import Foundation
-import NIOCore
 // What the front ends know of a connection: where it comes from, and what its handshake has proved. The certificate is
 // set before the first byte reaches a front end, and never changes afterwards. Any thread may use it.
+import Foundation
+import NIOCore
 package import ServerConfig
 import Synchronization
 

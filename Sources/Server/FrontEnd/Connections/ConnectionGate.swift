@@ -1,6 +1,3 @@
-package import GRPCCore
-import GRPCNIOTransportHTTP2
-package import NIOCore
 // Every listener hands its new connections to the node's one gate, which limits them and puts TLS in front of them:
 //
 //   socket - SocketGuard - NIOSSLServerHandler (from the first byte on) - HandshakeBarrier - the front end
@@ -8,6 +5,9 @@ package import NIOCore
 // A node without certificates only counts, and adds no handler to the connections that it admits. The gate must never
 // refuse a connection by throwing: the gRPC and HTTP libraries have built its async channel by then, and one that is
 // dropped unused ends the process. It closes the connection as soon as it is active instead.
+package import GRPCCore
+import GRPCNIOTransportHTTP2
+package import NIOCore
 package import ServerConfig
 import Synchronization
 package import Telemetry

@@ -1,10 +1,10 @@
+// Stands between TLS and a front end, and keeps the two apart until the handshake is done and the connection is within
+// the limits. No byte may pass it in either direction before that: HTTP/2 writes its settings as soon as a connection
+// is active. Afterwards a front end sees the same events as on a plain connection.
 import Glibc
 import NIOCore
 import NIOSSL
 import NIOTLS
-// Stands between TLS and a front end, and keeps the two apart until the handshake is done and the connection is within
-// the limits. No byte may pass it in either direction before that: HTTP/2 writes its settings as soon as a connection
-// is active. Afterwards a front end sees the same events as on a plain connection.
 import ServerConfig
 
 /// Lives on its connection's event loop.

@@ -1,8 +1,8 @@
-import NIOCore
-import NIOSSL
 // The handler next to the socket of a node with certificates. It tells TLS from plain text by the first bytes, holds a
 // stranger to its deadline and its bytes, and ends a client that does not read. It must never make TLS state for a
 // connection that has sent nothing, and never pass plain text where TLS is required.
+import NIOCore
+import NIOSSL
 import ServerConfig
 
 /// Lives on its connection's event loop.

@@ -1,6 +1,6 @@
-package import NIOCore
 // Finds a client that sends one request for too long, byte by byte. A timer asks it now and then, so that requests pay
 // nothing for it. It must never blame a client for time in which the node did not read.
+package import NIOCore
 import ServerConfig
 
 /// Remembers since when a connection or a stream is in the middle of the same request.

@@ -1,9 +1,9 @@
-import Foundation
-import NIOCore
-package import NIOSSL
 // One version of a node's certificate, key and authorities, checked, with the TLS contexts that are made of them. Files
 // that the node's peers would refuse must never become a set: the operator learns the reason here, in one sentence,
 // and not from failed handshakes.
+import Foundation
+import NIOCore
+package import NIOSSL
 import ServerConfig
 import SwiftASN1
 import X509

@@ -1,9 +1,9 @@
+// The certificates that a node uses now, and the service that reloads them when their files change. New connections get
+// the new ones; open connections go on. Files that are wrong, or half replaced, must never displace good ones.
 package import Foundation
 package import Logging
 import NIOPosix
 package import NIOSSL
-// The certificates that a node uses now, and the service that reloads them when their files change. New connections get
-// the new ones; open connections go on. Files that are wrong, or half replaced, must never displace good ones.
 package import ServerConfig
 import ServiceLifecycle
 import Synchronization

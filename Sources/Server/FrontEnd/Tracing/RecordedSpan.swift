@@ -1,6 +1,6 @@
-import Foundation
 // A span and its encoding as one line of OTLP JSON (opentelemetry-proto, `ExportTraceServiceRequest`). OpenTelemetry's
 // file exporter writes the same format, and its collector reads it.
+import Foundation
 import ServerConfig
 import Synchronization
 package import Tracing

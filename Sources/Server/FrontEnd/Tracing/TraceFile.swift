@@ -1,9 +1,9 @@
-import Base
-import Foundation
-import Glibc
 // The node's tracer for swift-distributed-tracing, enabled by --trace-file. A separate thread encodes and writes spans,
 // so a request never waits for the file. Spans are dropped and counted if the queue is full or a write fails. A full
 // file is rotated, and replaces the previous full one.
+import Base
+import Foundation
+import Glibc
 package import ServerConfig
 import Synchronization
 package import Telemetry

@@ -1,6 +1,6 @@
+// Converts handshakes between the engine's types and protobuf, and validates them.
 package import Cluster
 import Raft
-// Converts handshakes between the engine's types and protobuf, and validates them.
 import ServerConfig
 import StrataProtocol
 import SwiftProtobuf

@@ -1,8 +1,8 @@
-import Base
-package import Cluster
 // The receiving side of the gRPC peer transport: admits peers by their identity and posts their messages to the host. A
 // stranger gets a refusal that names no member, and its messages never reach the host; the log has the reason. Each
 // call checks its connection's certificate here, because no interceptor guards this service.
+import Base
+package import Cluster
 package import FrontEndKit
 import GRPCCore
 package import Logging

@@ -1,9 +1,9 @@
-import Base
-package import Cluster
 // The receiving side of the TCP transport. The handshake advertises its port, which the kernel chooses unless it is
 // configured. A connection's first frame identifies the caller, whom `PeerDirectory` must admit; a stranger is
 // disconnected and logged. The listener sends no frames. Where TLS is required, it reads no frame from a caller without
 // a node certificate.
+import Base
+package import Cluster
 package import FrontEndKit
 package import Logging
 package import NIOCore

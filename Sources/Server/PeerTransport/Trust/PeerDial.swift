@@ -1,11 +1,11 @@
+// TLS on the connections that a node opens to a peer. The first certificate fixes the name of the peer; every further
+// connection of the same dial (a lane, or gRPC's own reconnection) must show that name. No byte of the application may
+// pass in either direction before the name is checked.
 import Cluster
 import FrontEndKit
 import NIOCore
 import NIOSSL
 import NIOTLS
-// TLS on the connections that a node opens to a peer. The first certificate fixes the name of the peer; every further
-// connection of the same dial (a lane, or gRPC's own reconnection) must show that name. No byte of the application may
-// pass in either direction before the name is checked.
 import ServerConfig
 import Synchronization
 

@@ -1,7 +1,7 @@
-import Cluster
 // Decides what a certificate entitles the other end of a connection to, in both directions. TLS has verified the chain
 // before. These are pure functions. They must never take a name or a number from a node's words that its certificate
 // does not support.
+import Cluster
 import FrontEndKit
 import Raft
 import ServerConfig

@@ -1,8 +1,8 @@
+// Shifts the wall clock of one process with a preloaded library. Its source, `clock-shift.c`, is embedded in this
+// binary and compiled on demand. The machine's clock is never changed.
 import Foundation
 import Glibc
 import LabKit
-// Shifts the wall clock of one process with a preloaded library. Its source, `clock-shift.c`, is embedded in this
-// binary and compiled on demand. The machine's clock is never changed.
 package import LoadCore
 
 /// The wall clock of one process, which can be set while it runs. Needs a C compiler (`cc`).
