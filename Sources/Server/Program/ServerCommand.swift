@@ -19,7 +19,9 @@ package struct ServerCommand: AsyncParsableCommand {
         ],
         defaultSubcommand: ServeCommand.self)
 
-    package static func main() async {
+    /// It begins on the main thread: a change of thread would open descriptors, which would take the numbers of closed
+    /// standard streams.
+    @MainActor package static func main() async {
         StandardStreams.prepare()
         do {
             try await run(CommandLine.arguments.dropFirst())
