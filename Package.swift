@@ -447,7 +447,7 @@ if Context.environment["FUZZER"] != nil {
             ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
 }
 
-// SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, a list with commas.
+// SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, as in "A,B".
 let laterTiers = ["ClusterProcessTests", "LongTests", "TimeBoundTests"]
 let chosenTests = Context.environment["TEST_TARGETS"]?.split(separator: ",").map(String.init)
 package.targets.removeAll { $0.isTest && !(chosenTests?.contains($0.name) ?? !laterTiers.contains($0.name)) }

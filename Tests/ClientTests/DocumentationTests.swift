@@ -29,7 +29,14 @@ import Testing
                 lines($0.components(separatedBy: "```")[0])
             }
             #expect(!blocks.isEmpty, "\(name)")
-            for block in blocks { #expect(examples.contains { $0.contains(block) }, "\(name):\n\(block)") }
+            for manifest in blocks where manifest.hasPrefix("let package") {
+                let product = #".product(name: "StrataClient", package: "strata")"#
+                let dependent = try texts(in: "Tests/Dependent", "Package.swift").values
+                #expect(manifest.contains(product) && dependent.contains { $0.contains(product) }, "\(name)")
+            }
+            for block in blocks where !block.hasPrefix("let package") {
+                #expect(examples.contains { $0.contains(block) }, "\(name):\n\(block)")
+            }
         }
     }
 }

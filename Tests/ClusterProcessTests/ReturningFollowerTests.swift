@@ -82,7 +82,7 @@ extension ProcessTests {
             arguments: [["--transport", "tcp"], ["--transport", "grpc"]])
         func aNodeThatWasCutOffIsSentLittleMoreThanItLacks(arguments: [String]) throws {
             let folder = try TemporaryFolder()
-            let cluster = try EmbeddedCluster.inNamespaces(folder, arguments)
+            let cluster = try EmbeddedCluster.inNamespaces(folder, arguments + TestNode.steadyLeader)
             defer { withExtendedLifetime(folder) { cluster.close(keepLogs: false) } }
             let leader = try cluster.waitForLeader(seconds: waitSecondsMax)
             let cut = (leader + 1) % 3
@@ -99,7 +99,10 @@ extension ProcessTests {
             let lossesBefore = try losses()
             try cluster.network.isolate(cut, of: 3)
             let before = try sent()
-            // Groups that the node led need another leader first, which the client waits for.
+            try eventually("the other nodes lead all groups") {
+                try total("strata_groups_led", at: others, in: folder.path)
+                    == total("strata_groups", at: [others[0]], in: folder.path)
+            }
             for partition in 0..<4 {
                 let produced = try Program.shell(
                     "Server produce --topic t --partition \(partition) \(endpoint) < values > /dev/null",
