@@ -42,9 +42,11 @@ func part(
 }
 
 func tests(
-    _ name: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = settings
+    _ name: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = settings, exclude: [String] = []
 ) -> Target {
-    .testTarget(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: settings)
+    .testTarget(
+        name: name, dependencies: dependencies + ["SuiteTraits"], path: "Tests/\(name)", exclude: exclude,
+        swiftSettings: settings)
 }
 
 let grpc: [Target.Dependency] = [
@@ -314,6 +316,7 @@ let package = Package(
         .target(
             name: "TestSupport", dependencies: ["FileIO", "PosixIO", "UringIO"], path: "Tests/TestSupport",
             swiftSettings: settings),
+        .target(name: "SuiteTraits", path: "Tests/SuiteTraits", swiftSettings: settings),
         tests("BaseTests", ["Base"]),
         tests("CommandOptionsTests", ["CommandOptions", arguments]),
         tests("PosixIOTests", ["PosixIO", "FileIO", "TestSupport"]),
@@ -328,13 +331,12 @@ let package = Package(
         .executableTarget(
             name: "KilledWriter", dependencies: ["Storage", "FileIO", "UringIO", "IOBackend", "Memory"],
             path: "Tests/StorageTests/KilledWriter", swiftSettings: settings),
-        .testTarget(
-            name: "StorageTests",
-            dependencies: [
+        tests(
+            "StorageTests",
+            [
                 "Base", "Storage", "SegmentedLog", "SimulatedIO", "PosixIO", "UringIO", "FileIO", "Memory", "CEngine",
                 "TestSupport", "KilledWriter",
-            ],
-            path: "Tests/StorageTests", exclude: ["KilledWriter", "Releases/Writer"], swiftSettings: settings),
+            ], exclude: ["KilledWriter", "Releases/Writer"]),
         .target(
             name: "RaftSimulation", dependencies: ["Raft"], path: "Tests/Simulation/RaftSimulation",
             swiftSettings: engineSettings),
@@ -349,9 +351,7 @@ let package = Package(
                 "Telemetry", "Cluster", "KeyValue", "Broker", "GroupService", "StrataNode",
             ],
             path: "Benchmarks/HotPaths", exclude: ["counts.tsv"], swiftSettings: settings),
-        .testTarget(
-            name: "RaftTests", dependencies: ["Raft", "RaftSimulation"], path: "Tests/RaftTests",
-            exclude: ["Scenarios"], swiftSettings: settings),
+        tests("RaftTests", ["Raft", "RaftSimulation"], exclude: ["Scenarios"]),
         tests("KeyValueTests", ["KeyValue", "Cluster", "Raft", "SegmentedLog", "Storage", "SimulatedIO", "FileIO"]),
         tests(
             "BrokerTests",
@@ -388,22 +388,19 @@ let package = Package(
                 logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport"] + grpc + nio),
-        .testTarget(
-            name: "LabKitTests", dependencies: ["Base", "LabKit", "Telemetry", histogram], path: "Tests/LabKitTests",
-            exclude: ["Fixtures"], swiftSettings: settings),
+        tests("LabKitTests", ["Base", "LabKit", "Telemetry", histogram], exclude: ["Fixtures"]),
         tests(
             "LoadGenTests",
             [
                 "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
                 "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "TestSupport", arguments,
             ] + grpc),
-        .testTarget(
-            name: "InterfaceTests",
-            dependencies: [
+        tests(
+            "InterfaceTests",
+            [
                 "Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport",
                 .product(name: "SwiftProtobuf", package: "swift-protobuf"),
-            ],
-            path: "Tests/InterfaceTests", exclude: ["full-run.json"], swiftSettings: settings),
+            ], exclude: ["full-run.json"]),
         tests("StoredDataTests", ["Server", "LoadGen", "StrataClient", "StrataProtocol", "TestSupport"] + grpc),
         tests("SmokeTests", ["Server", "TestSupport"]),
         tests(

@@ -1,11 +1,12 @@
 // Tests the pool of threads that may block: the queue of requests is bounded, and finished closures are released.
 import Foundation
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Base
 
-@Suite struct BlockingPoolTests {
+@Suite(.exclusive) struct BlockingPoolTests {
     private final class Held: Sendable {}
 
     private final class Watch: @unchecked Sendable {

@@ -1,8 +1,9 @@
 // `ByteReader` reads back the output of `ByteWriter` and never follows a length beyond the end of its input.
 import Base
+import SuiteTraits
 import Testing
 
-@Suite struct BytesTests {
+@Suite(.shared) struct BytesTests {
     private static func message() -> [UInt8] {
         var writer = ByteWriter()
         writer.write(UInt8(7))

@@ -1,11 +1,12 @@
 // Tests `Wakeup`: no wake-up is lost, several wake-ups end only one sleep, and a sleep can time out.
 import Foundation
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Base
 
-@Suite struct WakeupTests {
+@Suite(.exclusive) struct WakeupTests {
     private final class Ball: Sendable {
         let (there, back) = (Wakeup(), Wakeup())
         let turn = Atomic<Int>(0)

@@ -1,9 +1,10 @@
 // Worker threads show their names in /proc and return their results in order.
 import Base
 import Foundation
+import SuiteTraits
 import Testing
 
-@Suite struct WorkerThreadTests {
+@Suite(.exclusive) struct WorkerThreadTests {
     /// The names of this process's threads, as the kernel has them.
     private static func names() throws -> [String] {
         try FileManager.default.contentsOfDirectory(atPath: "/proc/self/task").compactMap { thread in

@@ -3,11 +3,12 @@ import AccessControl
 import Broker
 import Cluster
 import Raft
+import SuiteTraits
 import Testing
 
 private typealias Role = AccessControl.Role
 
-@Suite struct AccessControlTests {
+@Suite(.shared) struct AccessControlTests {
     static let password = hash(rounds: 32768)
     /// Each kind of change, in an order in which all succeed.
     static let changes: [AccessChange] = [

@@ -6,6 +6,7 @@ import Cluster
 import Raft
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Broker
@@ -78,7 +79,7 @@ private struct RandomCluster {
     }
 }
 
-@Suite struct ControllerSnapshotTests {
+@Suite(.shared) struct ControllerSnapshotTests {
     private static func decoded(_ bytes: [UInt8]) throws(ControllerSnapshotError) -> ControllerSnapshot {
         try ControllerSnapshot(encoded: bytes, from: "state")
     }

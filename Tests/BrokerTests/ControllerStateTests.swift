@@ -2,11 +2,12 @@
 // encoding of commands.
 import Cluster
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct ControllerStateTests {
+@Suite(.shared) struct ControllerStateTests {
     private static func founder(_ name: String) -> Member { Member(name: name, incarnation: "1", address: "\(name):1") }
     private static func late(_ name: String) -> Member { .joining(name: name, incarnation: "1", address: "\(name):1") }
 

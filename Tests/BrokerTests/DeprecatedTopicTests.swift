@@ -1,11 +1,12 @@
 // The deprecated properties of a topic. The test is marked deprecated, so that the old names cause no warning.
 import Cluster
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct DeprecatedTopicTests {
+@Suite(.shared) struct DeprecatedTopicTests {
     @available(*, deprecated)
     @Test func aTopicNamesItsFirstGroupAndItsMembers() throws {
         let member = Member(name: "a", incarnation: "i", address: "a:1")

@@ -3,12 +3,13 @@
 import Cluster
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Broker
 
-@Suite struct DiskWatermarkTests {
+@Suite(.shared) struct DiskWatermarkTests {
     private static let millisecond: UInt64 = 1_000_000
 
     /// Queues tasks until the test calls `work()`.

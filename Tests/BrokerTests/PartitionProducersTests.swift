@@ -6,11 +6,12 @@ import Raft
 import Records
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct PartitionProducersTests {
+@Suite(.shared) struct PartitionProducersTests {
     /// Runs tasks at once, on the caller's thread.
     private final class DirectExecutor: BlockingExecutor {
         func run(_ work: @escaping @Sendable () -> Void) { work() }

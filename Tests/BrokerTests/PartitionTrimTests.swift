@@ -5,11 +5,12 @@ import FileIO
 import Records
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct PartitionTrimTests {
+@Suite(.shared) struct PartitionTrimTests {
     private final class Inline: BlockingExecutor {
         func run(_ work: @escaping @Sendable () -> Void) { work() }
     }

@@ -1,11 +1,12 @@
 // Replicas and preferred leaders are spread evenly over nodes and racks with few moves, for one or many topics and for
 // small or large clusters. The same inputs must give the same plan on every member.
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct PlacementTests {
+@Suite(.shared) struct PlacementTests {
     private static func nodes(_ count: Int) -> [NodeID] { (1...count).map { NodeID(UInt64($0) * 7919) } }
 
     /// How far apart the fullest and the emptiest node are.

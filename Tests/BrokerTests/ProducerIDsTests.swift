@@ -1,11 +1,12 @@
 // Producer IDs are allocated in blocks of 1,000. Many requests may wait for one block, and no ID is given out twice.
 import Cluster
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Broker
 
-@Suite struct ProducerIDsTests {
+@Suite(.shared) struct ProducerIDsTests {
     /// A controller that answers when it is told to.
     private final class Controller: Sendable {
         typealias Answer = @Sendable (Result<UInt64, RequestError>) -> Void

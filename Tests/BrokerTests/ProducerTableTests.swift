@@ -2,11 +2,12 @@
 import Base
 import Cluster
 import Records
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct ProducerTableTests {
+@Suite(.shared) struct ProducerTableTests {
     private static func batch(_ id: Int64, _ epoch: Int16, _ sequence: Int32) -> RecordBatch.Producer {
         RecordBatch.Producer(id: id, epoch: epoch, baseSequence: sequence)
     }

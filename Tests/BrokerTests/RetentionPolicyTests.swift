@@ -1,11 +1,12 @@
 // Tests which segments expire by age and by size, and the log entry that removes them.
 import Cluster
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct RetentionPolicyTests {
+@Suite(.shared) struct RetentionPolicyTests {
     /// Segments of ten records and 100 bytes each; the last one is active.
     private static func log(_ count: UInt64) -> [SegmentedLog.Extent] {
         (0..<count).map {

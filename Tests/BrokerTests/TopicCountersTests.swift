@@ -2,12 +2,13 @@
 import Cluster
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Broker
 
-@Suite struct TopicCountersTests {
+@Suite(.shared) struct TopicCountersTests {
     private static func record(_ name: String, id: UInt64) -> TopicRecord {
         TopicRecord(
             id: id, name: name, replicationFactor: 1, settings: TopicSettings(), partitions: [], hasNumberedFiles: true)

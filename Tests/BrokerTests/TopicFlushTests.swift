@@ -1,11 +1,12 @@
 // Tests the topic setting `flush`: parsing, display, and the feature level that keeps it from older members.
 import Base
 import Cluster
+import SuiteTraits
 import Testing
 
 @testable import Broker
 
-@Suite struct TopicFlushTests {
+@Suite(.shared) struct TopicFlushTests {
     @Test(arguments: FlushPolicy.allCases)
     func wordsAreReadAndShown(policy: FlushPolicy) throws {
         var settings = TopicSettings()

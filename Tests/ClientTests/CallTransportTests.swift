@@ -1,10 +1,11 @@
 // Calls that exceed one connection's limit use further connections, and each can be cancelled.
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import StrataClient
 
-@Suite struct CallTransportTests {
+@Suite(.exclusive) struct CallTransportTests {
     /// The fake server allows 100 calls per connection. Cancelling a call that is queued behind them would trap in
     /// debug builds of the transport.
     @Test func moreCallsThanAConnectionTakesCanBeCancelled() async throws {

@@ -3,13 +3,14 @@
 import Foundation
 import GRPCCore
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct ConsumeTests {
+@Suite(.exclusive) struct ConsumeTests {
     private func client(_ endpoints: [String]) throws -> StrataClient {
         try StrataClient(endpoints: endpoints, options: .patient)
     }

@@ -4,6 +4,7 @@ import GRPCCore
 import NIOCore
 import NIOPosix
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -110,7 +111,7 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
     }
 }
 
-@Suite struct DeadlineTests {
+@Suite(.exclusive) struct DeadlineTests {
     private let deadline = Duration.milliseconds(400)
 
     /// Runs `call` against a node that never answers `method`, and requires that it ends at `time`.

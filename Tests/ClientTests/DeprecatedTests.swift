@@ -2,10 +2,11 @@
 import Foundation
 import StrataClient
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct DeprecatedTests {
+@Suite(.exclusive) struct DeprecatedTests {
     private struct Stop: Error {}
 
     /// Runs `body` with a client of a cluster whose topic `events` has four records.

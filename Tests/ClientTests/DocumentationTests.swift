@@ -1,8 +1,9 @@
 // The code in the DocC articles compiles: each block appears in a program in Examples, which the tests build.
 import Foundation
+import SuiteTraits
 import Testing
 
-@Suite struct DocumentationTests {
+@Suite(.shared) struct DocumentationTests {
     private static let package = URL(fileURLWithPath: #filePath)
         .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 

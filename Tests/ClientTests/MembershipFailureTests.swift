@@ -2,13 +2,14 @@
 import Foundation
 import GRPCCore
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct MembershipFailureTests {
+@Suite(.exclusive) struct MembershipFailureTests {
     /// Joins a group and returns the offset of the first record.
     private func firstOffset(
         from start: ConsumeStart, at addresses: [String], clock: ManualClock = ManualClock(skipping: .milliseconds(100))

@@ -1,12 +1,13 @@
 // When a member of a consumer group sends heartbeats and commits, and when it stops trusting its session.
 import Foundation
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct MembershipTimingTests {
+@Suite(.exclusive) struct MembershipTimingTests {
     /// Runs `body` once the member has its partition and waits for its second heartbeat, at time zero.
     private func withMember(
         _ coordinator: FakeCoordinator, _ body: @Sendable (Consumer, ManualClock) async throws -> Void

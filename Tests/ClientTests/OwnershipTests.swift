@@ -1,11 +1,12 @@
 // A group member delivers no record of a partition that another member may own. It releases a partition only when its
 // reader is done with it.
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct OwnershipTests {
+@Suite(.exclusive) struct OwnershipTests {
     private let first = OwnedPartition(topic: "events", topicID: 7, number: 0)
     private let second = OwnedPartition(topic: "events", topicID: 7, number: 1)
     private let time = ManualClock()

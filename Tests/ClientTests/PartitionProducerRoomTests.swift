@@ -1,9 +1,10 @@
 // Concurrent senders never put more than `batchesMax` batches into a pipelined producer.
+import SuiteTraits
 import Testing
 
 @testable import StrataClient
 
-@Suite struct PartitionProducerRoomTests {
+@Suite(.exclusive) struct PartitionProducerRoomTests {
     /// Sends one batch. The task's value says whether the producer took it.
     private func sender(_ producer: PartitionProducer, id: UInt64) -> SteppedTask<Bool> {
         SteppedTask { (try? await producer.send([1], id: id)) != nil }

@@ -3,13 +3,14 @@
 import Foundation
 import GRPCCore
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct PartitionProducerTests {
+@Suite(.exclusive) struct PartitionProducerTests {
     private final class Results: Sendable {
         let state = Mutex<[UInt64: [Result<BatchReceipt, ClientError>]]>([:])
 

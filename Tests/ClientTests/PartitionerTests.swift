@@ -1,9 +1,10 @@
 // Keys land where Kafka's clients put them, and records without one are spread.
+import SuiteTraits
 import Testing
 
 @testable import StrataClient
 
-@Suite struct PartitionerTests {
+@Suite(.shared) struct PartitionerTests {
     /// From `UtilsTest.testMurmur2` of Apache Kafka.
     @Test(
         arguments: [

@@ -1,9 +1,10 @@
 // A wait for space in the producer's buffer ends at its timeout.
+import SuiteTraits
 import Testing
 
 @testable import StrataClient
 
-@Suite struct ProducerBufferTests {
+@Suite(.shared) struct ProducerBufferTests {
     /// The timeout may fire before the waiter is in the queue. The wait must still end.
     @Test func aWaitForRoomThatIsOverAtOnceEnds() {
         let buffer = ProducerBuffer(limit: 1, clock: ClientClock(LostTimerClock()))

@@ -4,13 +4,14 @@ import Foundation
 import GRPCCore
 import Records
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct StrataClientTests {
+@Suite(.exclusive) struct StrataClientTests {
     private func client(_ endpoints: [String]) throws -> StrataClient {
         try StrataClient(endpoints: endpoints, options: .patient)
     }

@@ -2,13 +2,14 @@
 // sessions, so an extra one can evict another client's.
 import GRPCCore
 import StrataProtocol
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import StrataClient
 
-@Suite struct WriteSessionTests {
+@Suite(.exclusive) struct WriteSessionTests {
     private func client(_ endpoints: [String]) throws -> StrataClient {
         try StrataClient.onManualClock(endpoints).client
     }

@@ -1,11 +1,12 @@
 // Files of real nodes are removed, truncated or altered between two starts. A node refuses the damaged group by name,
 // or rebuilds it. It must never lose acknowledged data silently.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct AbsenceProcessTests {
+    @Suite(.exclusive) struct AbsenceProcessTests {
         private func produce(
             _ message: String, _ node: TestNode, acks: String = "quorum", _ cluster: TestCluster
         ) throws -> ProgramResult {

@@ -1,11 +1,12 @@
 // Nodes that listen on 0.0.0.0, as in containers: all use the same peer list, each advertises a reachable address, and
 // their logs report cluster events.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct AddressProcessTests {
+    @Suite(.exclusive) struct AddressProcessTests {
         private func cluster() throws -> TestCluster {
             let cluster = try TestCluster()
             let list = cluster.nodes.map { "localhost:\($0.grpc)" }.joined(separator: ",")

@@ -1,11 +1,12 @@
 // A backup taken under load restores to a new cluster with the same state hashes, which grows to three nodes again. A
 // truncated or altered backup is refused as a whole.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct BackupTests {
+    @Suite(.exclusive) struct BackupTests {
         private struct Manifest: Decodable {
             struct Group: Decodable {
                 var group: String

@@ -1,11 +1,12 @@
 // Bad input gets one clear sentence with the problem and the remedy, and the right exit or HTTP status. It has no side
 // effects.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct BadInputTests {
+    @Suite(.exclusive) struct BadInputTests {
         private func refused(_ arguments: [String], status: Int32, says words: String...) throws {
             let folder = try TemporaryFolder()
             let result = try Program.run(Program.server, arguments, folder: folder.path)

@@ -1,10 +1,11 @@
 // Short runs of LoadGen that inject faults and check the data. Without `--strict`, LoadGen prints the time that a
 // cluster was unavailable, but its exit status does not depend on it.
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct ChaosTests {
+    @Suite(.exclusive) struct ChaosTests {
         /// A run is many waits, each with a deadline of its own.
         private static let runSecondsMax = 3 * waitSecondsMax
 

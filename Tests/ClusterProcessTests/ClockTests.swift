@@ -1,12 +1,14 @@
 // The wall clock of real processes jumps. Writes, elections and sessions must not stall or time out.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import LabCluster
 
 extension ProcessTests {
-    @Suite(.enabled(if: ClockShift.isPossible, "needs a C compiler for the false clock")) struct ClockTests {
+    @Suite(.exclusive, .enabled(if: ClockShift.isPossible, "needs a C compiler for the false clock")) struct ClockTests
+    {
         /// Regression: with its clock set back an hour, a single node stopped flushing. It throttled writers at one
         /// full memtable and refused them at two.
         @Test(arguments: [-3600.0, 3600.0])

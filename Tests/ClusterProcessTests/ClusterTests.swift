@@ -1,11 +1,12 @@
 // Three real processes on loopback: they find each other, replicate, lose their leader, all lose power at once, and
 // forget nothing that they acknowledged.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct ClusterProcessTests {
+    @Suite(.exclusive) struct ClusterProcessTests {
         @Test func threeFreshNodesFormOneClusterAndAnswerFromEveryNode() throws {
             let cluster = try TestCluster()
             try cluster.start()

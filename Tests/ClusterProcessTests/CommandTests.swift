@@ -1,11 +1,12 @@
 // Every literal command that the documentation promises, typed as a new user would, on the ports that they name. Runs
 // alone: the ports are fixed.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct CommandTests {
+    @Suite(.exclusive) struct CommandTests {
         private func start(_ arguments: [String], in folder: String, name: String) throws -> Program {
             try Program(Program.server, arguments, folder: folder, name: name)
         }

@@ -1,11 +1,12 @@
 // Clients use up a real node's file descriptors. Each listener pauses and logs that once. Existing connections are
 // still served, and new ones are accepted when descriptors are free again.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct DescriptorTests {
+    @Suite(.exclusive) struct DescriptorTests {
         /// A connection to a port on loopback; the system may hold it in the listener's queue.
         private final class Connection {
             private let descriptor: Int32

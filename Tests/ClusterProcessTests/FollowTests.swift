@@ -1,11 +1,12 @@
 // Real nodes stop while `Server consume` follows a topic. The command continues on another node or on the restarted
 // one, and fails with one sentence if no node returns. It never ends as if it had read everything.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct FollowTests {
+    @Suite(.exclusive) struct FollowTests {
         private func produce(_ messages: [String], at node: TestNode, in folder: String) throws {
             let arguments = messages.map { "--message \($0)" }.joined(separator: " ")
             let result = try Program.shell(

@@ -4,11 +4,12 @@
 import Foundation
 import LabKit
 import StrataClient
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct GroupChaosTests {
+    @Suite(.exclusive) struct GroupChaosTests {
         private static let rounds =
             ProcessInfo.processInfo.environment["STRATA_GROUP_CHAOS_ROUNDS"].flatMap(Int.init) ?? 1
 

@@ -1,11 +1,12 @@
 // Two consumer processes share a group, and one is killed. Each partition has one reader at a time, no record is
 // missed, and no committed offset decreases.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct GroupProcessTests {
+    @Suite(.exclusive) struct GroupProcessTests {
         private struct Seen: Hashable {
             var partition: Int
             var offset: Int

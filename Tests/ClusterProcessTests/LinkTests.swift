@@ -4,14 +4,15 @@ import Foundation
 import LabKit
 import LoadCore
 import StrataClient
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import LabCluster
 
 extension ProcessTests {
-    @Suite(.enabled(if: NamespaceNetwork.isPossible, "needs root and iproute2 for network namespaces")) struct LinkTests
-    {
+    @Suite(.exclusive, .enabled(if: NamespaceNetwork.isPossible, "needs root and iproute2 for network namespaces"))
+    struct LinkTests {
         @Test(arguments: [["--transport", "tcp"], ["--transport", "grpc"]])
         func aSilentPeerIsDialledAgainAndTheHealedWayIsUsed(arguments: [String]) throws {
             let folder = try TemporaryFolder()

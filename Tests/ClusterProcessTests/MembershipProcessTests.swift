@@ -1,11 +1,12 @@
 // Members come and go while clients write, with real processes: three nodes become four and three again, a wiped node
 // comes back as a new member, a leader that is told to stop hands over. Nothing that was acknowledged may be missing.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct MembershipProcessTests {
+    @Suite(.exclusive) struct MembershipProcessTests {
         private func command(_ line: String, _ node: TestNode, _ cluster: TestCluster) throws -> ProgramResult {
             try Program.shell("Server cluster \(line) --endpoint :\(node.http)", folder: cluster.folder.path)
         }

@@ -1,11 +1,12 @@
 // A node's `/metrics` after the commands produced and consumed records: promtool accepts it, the counts are right, and
 // Docs/Metrics.md explains every family.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct MetricsProcessTests {
+    @Suite(.exclusive) struct MetricsProcessTests {
         @Test func whatWentThroughABroker() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()

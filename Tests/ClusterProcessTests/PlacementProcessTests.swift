@@ -1,11 +1,12 @@
 // Partition placement with more members than replicas, on real processes under load. Replicas are spread evenly,
 // rebalanced when a member joins, and replaced when one is removed. Every acknowledged record keeps its offset.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct PlacementProcessTests {
+    @Suite(.exclusive) struct PlacementProcessTests {
         /// How many partitions each node holds and leads, as their leaders see it.
         private struct Spread {
             var held: [String: Int] = [:]

@@ -1,4 +1,5 @@
 // Tests that start real processes run one after another: they share two cores and, some of them, fixed ports.
+import SuiteTraits
 import Testing
 
-@Suite(.serialized) struct ProcessTests {}
+@Suite(.exclusive(minutes: 60)) struct ProcessTests {}

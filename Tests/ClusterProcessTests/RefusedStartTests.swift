@@ -1,10 +1,11 @@
 // A node that can't start says why in one sentence, and leaves nothing behind.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct RefusedStartTests {
+    @Suite(.exclusive) struct RefusedStartTests {
         private func refused(_ options: String, data: String, in folder: TemporaryFolder, says words: String) throws {
             let result = try Program.shell(
                 "Server --address :0 --http :0 --resp :0 --data \(data) \(options)", folder: folder.path)

@@ -2,6 +2,7 @@
 // that waited in a socket.
 import Foundation
 import LabKit
+import SuiteTraits
 import TestSupport
 import Testing
 
@@ -33,7 +34,7 @@ private func waitUntilSettled(_ peer: String, by addresses: [String], in folder:
 }
 
 extension ProcessTests {
-    @Suite struct ReturningFollowerTests {
+    @Suite(.exclusive) struct ReturningFollowerTests {
         @Test(arguments: [["--transport", "tcp"], ["--transport", "grpc"]])
         func aFollowerThatWasStoppedIsSentLittleMoreThanItLacks(arguments: [String]) throws {
             let cluster = try TestCluster()

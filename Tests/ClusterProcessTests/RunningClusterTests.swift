@@ -1,11 +1,12 @@
 // LoadGen against an existing cluster: the address of any one listener is enough, and a run leaves no data behind,
 // however it ends. Debian's Prometheus sees its live metrics.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct RunningClusterTests {
+    @Suite(.exclusive) struct RunningClusterTests {
         /// The options of a sweep that goes on until the test ends it.
         private static let endless = "--slo 'max<10s' --rates 500 --duration 600 --no-write --debug-ok"
 

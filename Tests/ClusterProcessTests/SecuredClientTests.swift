@@ -1,6 +1,7 @@
 // The Swift client against a real secured node: each way to sign in works, and each refusal has its own code. A client
 // that retried a refusal would end with `unavailable` instead.
 import StrataClient
+import SuiteTraits
 import TestSupport
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
 @testable import LoadCore
 
 extension ProcessTests {
-    @Suite struct SecuredClientTests {
+    @Suite(.exclusive) struct SecuredClientTests {
         private typealias Request = @Sendable (StrataClient) async throws -> Void
 
         /// The code with which a request fails; nil when it succeeds.

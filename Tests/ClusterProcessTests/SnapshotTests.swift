@@ -1,11 +1,12 @@
 // Real processes with truncated logs. A node that needs entries the log no longer has receives a snapshot over real
 // sockets, serves the same data as the others, and survives a kill right afterwards.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct SnapshotTests {
+    @Suite(.exclusive) struct SnapshotTests {
         @Test(arguments: [
             ["--transport", "tcp"], ["--transport", "grpc", "--engine", "hashlog"],
         ])

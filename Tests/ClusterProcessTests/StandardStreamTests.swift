@@ -1,11 +1,12 @@
 // Standard streams that are full, closed or without a reader. A node keeps running if its log fails. A command fails if
 // it can't write its answer.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct StandardStreamTests {
+    @Suite(.exclusive) struct StandardStreamTests {
         /// Starts a node from a shell and returns the targets of its descriptors 0 to 2.
         private func serves(_ options: String, streams: String) throws -> [String] {
             let folder = try TemporaryFolder()

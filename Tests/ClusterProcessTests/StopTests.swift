@@ -1,11 +1,12 @@
 // A real node that is asked to stop while clients come and go: it ends with 0, whatever arrives at that moment.
 import Foundation
 import StrataClient
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct StopTests {
+    @Suite(.exclusive) struct StopTests {
         @Test func aNodeStopsWellWhileClientsConnect() async throws {
             let folder = try TemporaryFolder()
             let node = try TestNode(name: "node1", folder: folder.path)

@@ -1,10 +1,11 @@
 // Disasters: another program fills the disk, a majority is lost permanently, members vanish.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct SurvivalTests {
+    @Suite(.exclusive) struct SurvivalTests {
         /// Whether this process may mount a small disk of its own.
         static var mayMount: Bool {
             guard let folder = try? TemporaryFolder() else { return false }

@@ -1,11 +1,12 @@
 // The transcripts in Docs, typed into a shell line by line, on the ports that they name. What the programs
 // answer must be what the page shows. Runs alone: the ports are fixed.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct TranscriptTests {
+    @Suite(.exclusive) struct TranscriptTests {
         private static let package = URL(fileURLWithPath: #filePath)
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent().path
 

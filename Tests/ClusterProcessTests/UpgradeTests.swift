@@ -1,10 +1,11 @@
 // Upgrades: a data folder of an earlier version opens with all its data, and a rolling restart loses no write.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 extension ProcessTests {
-    @Suite struct UpgradeTests {
+    @Suite(.exclusive) struct UpgradeTests {
         /// Each folder in Tests/Fixtures/Node was written by the last version of a feature level. It holds five keys,
         /// and twenty records in the two partitions of `events`. Never regenerate one; add a folder for each new level.
         /// Level 0 is from commit 86c8918, before there were levels.

@@ -1,11 +1,12 @@
 // While a worker applies entries, the host keeps running, log order is kept, and no reader sees a half-applied state.
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct ApplyTests {
+@Suite(.shared) struct ApplyTests {
     private static let group = GroupID(rawValue: 16)
     private static let other = GroupID(rawValue: 17)
 

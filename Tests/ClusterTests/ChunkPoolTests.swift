@@ -1,11 +1,12 @@
 // Tests `ChunkPool`: slots don't overlap, returned slots are reused, and the number of idle slots is bounded.
 import FileIO
 import Memory
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct ChunkPoolTests {
+@Suite(.shared) struct ChunkPoolTests {
     private static func range(_ slot: ChunkPool.Slot) -> Range<UInt> {
         let start = UInt(bitPattern: slot.memory.baseAddress)
         return start..<start + UInt(slot.memory.count)

@@ -3,12 +3,13 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Cluster
 
-@Suite struct CommandFenceTests {
+@Suite(.shared) struct CommandFenceTests {
     private static let group = GroupID(rawValue: 16)
 
     private final class Strict: StateMachine {

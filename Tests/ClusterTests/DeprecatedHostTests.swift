@@ -1,12 +1,13 @@
 // The deprecated forms that need a running host. Each test is marked deprecated, so that old names cause no warning.
 import Base
 import Raft
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Cluster
 
-@Suite struct DeprecatedHostTests {
+@Suite(.shared) struct DeprecatedHostTests {
     @available(*, deprecated)
     @Test func aHandoverGivesUpAtItsLimit() throws {
         let lone = try LoneHost(size: 3)

@@ -1,9 +1,10 @@
 // Nodes that know only addresses form one cluster, in any order of contact, and refuse all other nodes.
 import Base
 import Cluster
+import SuiteTraits
 import Testing
 
-@Suite struct FormationTests {
+@Suite(.shared) struct FormationTests {
     private func member(_ name: String, incarnation: String = "1") -> Member {
         Member(name: name, incarnation: incarnation, address: "\(name):1")
     }

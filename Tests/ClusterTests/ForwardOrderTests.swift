@@ -2,11 +2,12 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct ForwardOrderTests {
+@Suite(.shared) struct ForwardOrderTests {
     private static let group = GroupID(rawValue: 16)
 
     /// A follower in a cluster of three. The test plays the other two members.

@@ -3,11 +3,12 @@ import FileIO
 import Raft
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct ProposalQueueTests {
+@Suite(.shared) struct ProposalQueueTests {
     private func proposal(_ byte: UInt8, deadline: UInt64 = 100) -> Proposal {
         Proposal(payload: [byte]) { _ in }.accepted(at: 0, timeout: deadline)
     }
@@ -42,7 +43,7 @@ import Testing
     }
 }
 
-@Suite struct PendingWritesTests {
+@Suite(.shared) struct PendingWritesTests {
     private func entry(_ index: UInt64, term: UInt64, _ answers: [Answer<UInt64>]) -> PendingWrites.Entry {
         PendingWrites.Entry(
             index: index, term: term,
@@ -92,7 +93,7 @@ import Testing
     }
 }
 
-@Suite struct ReadQueueTests {
+@Suite(.shared) struct ReadQueueTests {
     private func request(_ answer: Answer<Void>, _ mode: ReadRequest.Mode = .confirmed) -> ReadRequest {
         ReadRequest(mode, completion: answer.completion).accepted(at: 0, timeout: 100)
     }
@@ -139,7 +140,7 @@ import Testing
     }
 }
 
-@Suite struct LogPipelineTests {
+@Suite(.shared) struct LogPipelineTests {
     private static let vote = Message(.voteResponse, from: NodeID(1), to: NodeID(2), term: 1)
 
     private func pipeline() throws -> LogPipeline {

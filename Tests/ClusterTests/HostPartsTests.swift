@@ -1,11 +1,12 @@
 // Tests the host's monitors in isolation: peer liveness, round-trip times, stalls, and groups that are out of service.
 import Raft
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Cluster
 
-@Suite struct PeerWatchTests {
+@Suite(.shared) struct PeerWatchTests {
     @Test func aSilentPeerIsNamedOnceAndComesBack() {
         var peers = PeerWatch()
         peers.hear(NodeID(1), now: 100)
@@ -25,7 +26,7 @@ import Testing
     }
 }
 
-@Suite struct RoundTripsTests {
+@Suite(.shared) struct RoundTripsTests {
     private func settled(_ trips: inout RoundTrips, every time: UInt64) -> Int {
         var now: UInt64 = 1_000_000_000
         for _ in 0..<100 {
@@ -93,7 +94,7 @@ import Testing
     }
 }
 
-@Suite struct StallWatchTests {
+@Suite(.shared) struct StallWatchTests {
     @Test func aStallIsToldOnceAndAgainAfterItsInterval() {
         var stalls = StallWatch()
         expectTrue(!stalls.watchStorage(busySince: 0, now: 100, limit: 100))
@@ -114,7 +115,7 @@ import Testing
     }
 }
 
-@Suite struct OutageTableTests {
+@Suite(.shared) struct OutageTableTests {
     @Test func whatMayPassIsTriedWithGrowingDelays() {
         let outage = GroupOutage(group: GroupID(rawValue: 16), name: "t-0", reason: "no descriptor", isRetried: true)
         var outages = OutageTable()

@@ -5,11 +5,12 @@ import CEngine
 import FileIO
 import Raft
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct IncomingFilesTests {
+@Suite(.shared) struct IncomingFilesTests {
     /// Appends the CRC-32C of `body`, as many of our file formats do.
     private static func checked(_ body: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()

@@ -2,6 +2,7 @@
 import FileIO
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -26,7 +27,7 @@ private final class CoveringStore: SnapshotStore {
     func install(_ manifest: SnapshotManifest, log: SegmentedLog) {}
 }
 
-@Suite struct LeavingGroupTests {
+@Suite(.shared) struct LeavingGroupTests {
     @Test(arguments: [false, true]) func aRemovedGroupWaitsForItsTrim(isReopened: Bool) throws {
         let (node, machine, id) = (try LoneHost(), ScriptedMachine(), GroupID(rawValue: 16))
         machine.snapshotStore = CoveringStore(fileSystem: node.fileSystem)

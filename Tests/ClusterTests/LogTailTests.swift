@@ -2,11 +2,12 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct LogTailTests {
+@Suite(.shared) struct LogTailTests {
     private func batch(_ range: ClosedRange<UInt64>, term: UInt64, size: Int) -> FrameBatch {
         var batch = FrameBatch()
         for index in range {

@@ -1,10 +1,11 @@
 // Once a node has lost its leader, it no longer trusts that leader's earlier announcement.
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct LostLeaderTests {
+@Suite(.shared) struct LostLeaderTests {
     private static let group = GroupID.keyValue
     private static let leader = NodeID(2)
 

@@ -1,10 +1,11 @@
 // Tests cluster membership, the steps that reconcile a group with its desired membership, and the encodings.
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct MembershipTests {
+@Suite(.shared) struct MembershipTests {
     private static func member(_ name: String) -> Member {
         Member(name: name, incarnation: "1", address: "\(name):1")
     }

@@ -1,5 +1,6 @@
 // A member is accepted after any number of restarts. A node started from a copy of its data folder is refused.
 import Cluster
+import SuiteTraits
 import Testing
 
 /// A data folder that counts its starts.
@@ -12,7 +13,7 @@ private struct Folder {
     }
 }
 
-@Suite struct NodeRunTests {
+@Suite(.shared) struct NodeRunTests {
     private let member = Member(name: "node2", incarnation: "i", address: "a:1")
 
     /// - Returns: whether the run is accepted.

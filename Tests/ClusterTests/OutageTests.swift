@@ -3,12 +3,13 @@ import Base
 import FileIO
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Cluster
 
-@Suite struct OutageTests {
+@Suite(.shared) struct OutageTests {
     private static let first = GroupID(rawValue: 16)
     private static let second = GroupID(rawValue: 17)
 

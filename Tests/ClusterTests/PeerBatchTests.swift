@@ -3,11 +3,12 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct PeerBatchTests {
+@Suite(.shared) struct PeerBatchTests {
     private static func frames(from index: UInt64, payloadBytes: Int) -> FrameBatch {
         var frames = FrameBatch()
         frames.append(

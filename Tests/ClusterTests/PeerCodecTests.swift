@@ -2,11 +2,12 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct PeerCodecTests {
+@Suite(.shared) struct PeerCodecTests {
     private func frames(_ range: ClosedRange<UInt64>, term: UInt64 = 3) -> FrameBatch {
         var batch = FrameBatch()
         for index in range {

@@ -1,10 +1,11 @@
 // A node reports each loss and each return of the quorum once. It reports no loss right after it starts.
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct QuorumTests {
+@Suite(.shared) struct QuorumTests {
     private let voters = [NodeID(1), NodeID(2), NodeID(3)]
 
     private func look(_ watch: inout PeerWatch) -> Bool? { watch.quorumChange(voters: voters, own: NodeID(1)) }

@@ -3,11 +3,12 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct ReceiptTests {
+@Suite(.shared) struct ReceiptTests {
     private static func append(_ index: LogIndex, from leader: Member, to member: Member) -> HostEvent {
         var frames = FrameBatch()
         frames.append(kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0, payload: [1])

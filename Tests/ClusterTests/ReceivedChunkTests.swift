@@ -5,11 +5,12 @@ import CEngine
 import FileIO
 import Raft
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct ReceivedChunkTests {
+@Suite(.shared) struct ReceivedChunkTests {
     private static let bytes = (0..<300_000).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 9) }
 
     private static func batch(_ content: SnapshotMessage.Content) -> [UInt8] {

@@ -4,12 +4,13 @@ import FileIO
 import Raft
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Cluster
 
-@Suite struct ReplacedLeaderTests {
+@Suite(.shared) struct ReplacedLeaderTests {
     private final class Machine: StateMachine {
         var frameKind: FrameKind { .command }
         var appliedAtStart: LogIndex { 0 }

@@ -3,11 +3,12 @@
 import Base
 import Raft
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct SnapshotMessageTests {
+@Suite(.shared) struct SnapshotMessageTests {
     static let manifest = SnapshotManifest(
         format: "lsm", checkpoint: 5, point: SnapshotPoint(index: 70, term: 3),
         membership: GroupMembership(configuration: Configuration(voters: [NodeID(1), NodeID(2)]), version: 0),

@@ -4,11 +4,12 @@ import FileIO
 import Raft
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 
-@Suite struct StorageTurnTests {
+@Suite(.shared) struct StorageTurnTests {
     private let files = SimulatedFileSystem(seed: 1)
 
     private func logs(_ count: Int) throws -> [(SegmentedLog, HardStateFile)] {

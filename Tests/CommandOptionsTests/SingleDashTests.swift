@@ -1,6 +1,7 @@
 // An option name with one dash is rewritten to two dashes. Values are never rewritten.
 import ArgumentParser
 import CommandOptions
+import SuiteTraits
 import Testing
 
 private struct Root: ParsableCommand {
@@ -23,7 +24,7 @@ private struct Root: ParsableCommand {
         subcommands: [Serve.self, Consume.self], defaultSubcommand: Serve.self)
 }
 
-@Suite struct SingleDashTests {
+@Suite(.shared) struct SingleDashTests {
     @Test(arguments: [
         (["-id=node1"], ["--id=node1"]),
         (["-topic", "events"], ["--topic", "events"]),

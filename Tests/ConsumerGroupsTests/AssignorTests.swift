@@ -1,10 +1,11 @@
 // Tests the range and uniform assignors for balance, stickiness and speed.
 import Base
+import SuiteTraits
 import Testing
 
 @testable import ConsumerGroups
 
-@Suite struct AssignorTests {
+@Suite(.shared) struct AssignorTests {
     private func task(
         _ counts: [UInt32], members: Int, previous: [PartitionSet]? = nil, reads: (Int, Int) -> Bool = { _, _ in true }
     ) -> AssignmentTask {

@@ -1,9 +1,10 @@
 // Classic groups: join, sync, leave, and a coordinator that changes in the middle.
+import SuiteTraits
 import Testing
 
 @testable import ConsumerGroups
 
-@Suite struct ClassicMembershipTests {
+@Suite(.shared) struct ClassicMembershipTests {
     private func sync(_ member: String, _ generation: Int32, _ parts: [String: String] = [:]) -> GroupCommand {
         let assignments = parts.sorted { $0.key < $1.key }.map {
             ClassicAssignment(memberID: $0.key, assignment: Array($0.value.utf8))

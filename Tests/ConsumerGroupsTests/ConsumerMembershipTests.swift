@@ -1,9 +1,10 @@
 // Groups with server-side assignment: who gets which partition when, and who is refused.
+import SuiteTraits
 import Testing
 
 @testable import ConsumerGroups
 
-@Suite struct ConsumerMembershipTests {
+@Suite(.shared) struct ConsumerMembershipTests {
     @Test func aPartitionMovesOnlyAfterItsOwnerGaveItUp() throws {
         var bench = GroupBench()
         let first = try bench.join("m1")

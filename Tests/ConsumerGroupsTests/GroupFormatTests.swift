@@ -1,9 +1,10 @@
 // The bytes of commands and stored records, which logs and stores keep: Docs/Formats/consumer-groups.md.
+import SuiteTraits
 import Testing
 
 @testable import ConsumerGroups
 
-@Suite struct GroupFormatTests {
+@Suite(.shared) struct GroupFormatTests {
     private static var commands: [GroupCommand] {
         var bench = GroupBench()
         bench.time = 9

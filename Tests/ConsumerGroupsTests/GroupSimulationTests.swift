@@ -1,6 +1,7 @@
 // Consumers randomly join, stall, crash, return and lose answers, while topics grow and the coordinator restarts. No
 // partition ever has two readers, and offsets stay as they were committed.
 import Base
+import SuiteTraits
 import Testing
 
 @testable import ConsumerGroups
@@ -178,7 +179,7 @@ private struct GroupSimulation {
     }
 }
 
-@Suite struct GroupSimulationTests {
+@Suite(.shared) struct GroupSimulationTests {
     @Test(arguments: 0..<40 as Range<UInt64>) func noPartitionHasTwoReaders(seed: UInt64) throws {
         var simulation = GroupSimulation(seed: seed)
         for _ in 0..<400 { try simulation.step() }

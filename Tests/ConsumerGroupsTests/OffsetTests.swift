@@ -1,9 +1,10 @@
 // Tests who may commit offsets and when committed offsets are removed.
+import SuiteTraits
 import Testing
 
 @testable import ConsumerGroups
 
-@Suite struct OffsetTests {
+@Suite(.shared) struct OffsetTests {
     @Test func onlyOwnersCommit() throws {
         var bench = GroupBench()
         let all = try bench.join("m1").assignment

@@ -3,6 +3,7 @@ import Cluster
 import ConsumerGroups
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -26,7 +27,7 @@ private final class NoTopics: TopicDirectory {
     }
 }
 
-@Suite struct CoordinatorOutageTests {
+@Suite(.shared) struct CoordinatorOutageTests {
     @Test func anOutageFailsWaitingMembers() throws {
         let store = try openStore(
             kind: .lsm, directory: "groups", fileSystem: SimulatedFileSystem(seed: 1), options: StoreOptions())

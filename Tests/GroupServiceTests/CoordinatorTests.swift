@@ -6,6 +6,7 @@ import FileIO
 import SegmentedLog
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -68,7 +69,7 @@ extension Coordinator {
     fileprivate var description: [GroupDescription] { get throws { try read { $0.allGroups } } }
 }
 
-@Suite struct CoordinatorTests {
+@Suite(.shared) struct CoordinatorTests {
     @Test(arguments: StorageEngineKind.allCases)
     func theStateSurvivesInTheStore(kind: StorageEngineKind) throws {
         let bench = try Bench(kind: kind)

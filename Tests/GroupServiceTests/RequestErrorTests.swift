@@ -2,9 +2,10 @@
 import Cluster
 import ConsumerGroups
 import GroupService
+import SuiteTraits
 import Testing
 
-@Suite struct RequestErrorTests {
+@Suite(.shared) struct RequestErrorTests {
     @Test func aRefusalKeepsItsNumber() {
         for error in [
             GroupError.unknownMember(group: "g", member: "m"), .offsetMetadataTooLarge(bytes: 9, bytesMax: 1),

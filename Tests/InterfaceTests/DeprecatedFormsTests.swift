@@ -1,9 +1,10 @@
 // The deprecated flags, metrics and scripts do what they did in the release that had them.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite(.serialized, OwnThread()) struct DeprecatedFormsTests {
+@Suite(.exclusive, OwnThread()) struct DeprecatedFormsTests {
     /// Keys sent to the leader would reach another node's RESP listener than the named one.
     @Test func loadGenSendsKeysToTheNamedRESPAddresses() throws {
         let cluster = try TestCluster(size: 2)

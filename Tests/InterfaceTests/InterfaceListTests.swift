@@ -1,8 +1,9 @@
 // The comparison itself: it reports removals and additions, and recording cures only the additions.
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct InterfaceListTests {
+@Suite(.exclusive) struct InterfaceListTests {
     @Test func recordingAcceptsAnAdditionButNoRemoval() throws {
         let folder = try TemporaryFolder()
         let list = InterfaceList(path: folder.path + "/list.txt")

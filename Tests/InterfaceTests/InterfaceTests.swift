@@ -1,16 +1,17 @@
 // Compares each list in Tests/Interfaces with what the built programs and modules offer today.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 /// Runs beside the other lists, because a node takes ten seconds to measure the lag of consumer groups.
-@Suite(OwnThread()) struct ServerMetricsTests {
+@Suite(.exclusive, OwnThread()) struct ServerMetricsTests {
     @Test func metricsOfServer() throws {
         try InterfaceList.expect("metrics/Server", offered: ServerMetrics.lines())
     }
 }
 
-@Suite(.serialized, OwnThread()) struct InterfaceTests {
+@Suite(.exclusive, OwnThread()) struct InterfaceTests {
     @Test(arguments: ["Server", "LoadGen"]) func commands(program: String) throws {
         try InterfaceList.expect("commands/\(program)", offered: CommandLines.lines(of: program))
     }

@@ -4,6 +4,7 @@ import Raft
 import SegmentedLog
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Testing
 
 @testable import Cluster
@@ -46,7 +47,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
     ])
 }
 
-@Suite struct CommandTests {
+@Suite(.shared) struct CommandTests {
     private static let engines = [StorageEngineKind.lsm, .hashlog]
 
     @Test(arguments: engines)

@@ -4,13 +4,14 @@ import FileIO
 import Raft
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 @testable import KeyValue
 @testable import Storage
 
-@Suite struct ExhaustedStoreTests {
+@Suite(.shared) struct ExhaustedStoreTests {
     /// An empty LSM store that has given out its last sequence.
     private static func sequencesAreUsedUp(_ disk: SimulatedFileSystem) throws {
         var state = ManifestState(store: 5)

@@ -4,6 +4,7 @@ import Raft
 import SegmentedLog
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Testing
 
 @testable import Cluster
@@ -90,7 +91,7 @@ private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.
     return false
 }
 
-@Suite struct SessionTests {
+@Suite(.shared) struct SessionTests {
     @Test(arguments: [StorageEngineKind.lsm, .hashlog])
     func aRetriedWriteIsAppliedOnceAndAnsweredAgain(engine: StorageEngineKind) throws {
         let fed = try Fed(engine)

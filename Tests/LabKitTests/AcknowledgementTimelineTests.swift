@@ -1,8 +1,9 @@
 // The write gap, computed from made-up acknowledgements whose gap is known.
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct AcknowledgementTimelineTests {
+@Suite(.shared) struct AcknowledgementTimelineTests {
     private static let millisecond: UInt64 = 1_000_000
 
     /// One acknowledgement each millisecond, with holes.

@@ -1,11 +1,12 @@
 // Change points of series whose truth is known: a published one, scipy's energy distances, and simulated machines.
 import Base
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct ChangePointTests {
+@Suite(.shared) struct ChangePointTests {
     /// The Nile's yearly flow at Aswan, 1871 to 1970. It fell in 1899 (Cobb, Biometrika 1978, and many since).
     private static let nile: [Double] = [
         1120, 1160, 963, 1210, 1160, 1160, 813, 1230, 1370, 1140, 995, 935, 1110, 994, 1020, 960, 1180, 799, 958, 1140,

@@ -1,7 +1,8 @@
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct DriftTests {
+@Suite(.shared) struct DriftTests {
     @Test func aLineIsFoundBelowASawTooth() throws {
         let sawTooth = (0..<100).map { Double($0 % 10) }
         let flat = try #require(Drift(sawTooth))

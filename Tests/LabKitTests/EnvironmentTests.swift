@@ -1,10 +1,11 @@
 // Tests the detection of the machine's properties and of the checkout.
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct EnvironmentTests {
+@Suite(.shared) struct EnvironmentTests {
     @Test func theLongestMountPointWins() {
         let mounts = """
             /dev/a / ext4 rw,relatime 0 0

@@ -1,10 +1,11 @@
 // Pages and figures: sensible axes whatever the numbers, no text that becomes markup, nothing loaded from elsewhere.
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct FigureTests {
+@Suite(.shared) struct FigureTests {
     @Test func ticksAreRoundNumbers() {
         let rate = Scale.fromZero(to: 18_369, from: 100, to: 0)
         #expect(rate.high == 20_000)

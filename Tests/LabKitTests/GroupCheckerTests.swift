@@ -1,8 +1,9 @@
 // The consumer group checker finds shared partitions and lost offsets, without false alarms.
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct GroupCheckerTests {
+@Suite(.shared) struct GroupCheckerTests {
     private func violations(_ members: [String: [GroupEvent]]) -> [String] {
         var checker = GroupChecker(claimGap: 10)
         for (name, events) in members.sorted(by: { $0.key < $1.key }) { checker.add(events, of: name) }

@@ -1,9 +1,10 @@
 // Latency histograms against exact quantiles, merging, and the traps that other tools fall into.
 import Base
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct HistogramTests {
+@Suite(.shared) struct HistogramTests {
     @Test(arguments: [1 as UInt64, 2, 3])
     func quantilesAreWithinOneThousandth(seed: UInt64) {
         var random = SeededRandom(seed: seed)

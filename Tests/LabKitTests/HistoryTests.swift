@@ -1,10 +1,11 @@
 // Tests the history files of a results folder, and the formats that other programs read.
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct HistoryTests {
+@Suite(.shared) struct HistoryTests {
     private func folder() -> URL { FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString) }
 
     private func runs() -> [RunReport] {

@@ -1,6 +1,7 @@
 // A key that is hard to check must not hide another key's violation. The verdict is the same on every machine, and the
 // witness of a violation has as few operations as possible.
 
+import SuiteTraits
 import Testing
 
 @testable import LabKit
@@ -29,7 +30,7 @@ private func writtenAndRead(_ values: UInt64, key: String) -> [KeyOperation] {
     return history
 }
 
-@Suite struct LinearizabilityBudgetTests {
+@Suite(.shared) struct LinearizabilityBudgetTests {
     private func key(_ verdict: Linearizability) -> String? {
         if case .violated(let key, _) = verdict { return key }
         return nil

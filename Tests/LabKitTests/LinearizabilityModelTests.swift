@@ -2,6 +2,7 @@
 // construction, and with corrupted copies of those. Small histories are compared with a brute-force checker.
 
 import Base
+import SuiteTraits
 import Testing
 
 @testable import LabKit
@@ -69,7 +70,7 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
     return history
 }
 
-@Suite struct LinearizabilityModelTests {
+@Suite(.shared) struct LinearizabilityModelTests {
     private let checker = LinearizabilityChecker()
 
     private func isViolated(_ history: [KeyOperation]) -> Bool {

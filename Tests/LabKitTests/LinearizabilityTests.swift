@@ -2,6 +2,7 @@
 // hand, generated histories that are right by construction, and the same with one answer changed.
 
 import Base
+import SuiteTraits
 import Testing
 
 @testable import LabKit
@@ -55,7 +56,7 @@ extension UInt64 {
     fileprivate func clamped(to limit: UInt64) -> UInt64 { Swift.min(self, limit) }
 }
 
-@Suite struct LinearizabilityTests {
+@Suite(.shared) struct LinearizabilityTests {
     private let checker = LinearizabilityChecker()
 
     private func isViolated(_ history: [KeyOperation]) -> Bool {

@@ -1,6 +1,7 @@
 // The log checker must find every anomaly. It must raise no false alarm for unknown outcomes, late consumers, or reads
 // that arrive before the acknowledgement.
 import Base
+import SuiteTraits
 import Testing
 
 @testable import LabKit
@@ -43,7 +44,7 @@ private struct History {
     var anomalies: [Anomaly: UInt64] { verdict.anomalies }
 }
 
-@Suite struct LogCheckerTests {
+@Suite(.shared) struct LogCheckerTests {
     // MARK: histories of a log
 
     @Test func unknownOutcomesMayBeThereOnceOrNot() {

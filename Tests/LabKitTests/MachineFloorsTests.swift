@@ -1,9 +1,10 @@
 // The probes of loopback and memory give figures, whatever the speed of the machine, and reports show them.
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct MachineFloorsTests {
+@Suite(.shared) struct MachineFloorsTests {
     @Test func probesAnswer() throws {
         let loopback = try #require(LoopbackFloor.probe(count: 20))
         #expect(loopback.p50Seconds > 0 && loopback.p50Seconds <= loopback.p99Seconds)

@@ -1,9 +1,10 @@
 // Noise is other activity on the machine during a run. Heavy noise makes the run invalid.
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct NoiseLogTests {
+@Suite(.exclusive) struct NoiseLogTests {
     private static func counters(_ stat: String, _ pressure: String = "") -> MachineCounters {
         MachineCounters(stat: stat, memoryPressure: pressure, ticksPerSecond: 100)
     }

@@ -1,9 +1,10 @@
 // Tests how objectives are parsed and how measurements are checked against them.
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct ObjectiveTests {
+@Suite(.shared) struct ObjectiveTests {
     /// A thousand operations: 985 of 2 ms, ten of 8 ms, five of 50 ms; the last of them failed.
     private static func point(failed: UInt64 = 1) -> RatePoint {
         var histogram = LatencyHistogram()

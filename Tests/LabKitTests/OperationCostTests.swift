@@ -1,9 +1,10 @@
 // Costs of an operation: the arithmetic, the cases in which they are unknown, and their way into each output.
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct OperationCostTests {
+@Suite(.shared) struct OperationCostTests {
     private let before = ServerCounters(startSeconds: 7, cpuSeconds: 1, deviceBytes: 1000, syncs: 10)
     private let after = ServerCounters(startSeconds: 7, cpuSeconds: 2, deviceBytes: 5000, syncs: 12)
 

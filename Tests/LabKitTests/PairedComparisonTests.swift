@@ -1,6 +1,7 @@
 // Verdicts on simulated machines whose truth is known.
 import Base
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
@@ -25,7 +26,7 @@ private struct Machine {
     }
 }
 
-@Suite struct PairedComparisonTests {
+@Suite(.shared) struct PairedComparisonTests {
     /// Forty tables of ten rows of equal things: at most one table in twenty may have a wrong row.
     @Test func equalThingsAreNotToldApart() throws {
         var machine = Machine(random: SeededRandom(seed: 4), noise: 0.05)

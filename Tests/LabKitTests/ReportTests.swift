@@ -2,9 +2,10 @@
 // accepts the metrics.
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct ReportTests {
+@Suite(.shared) struct ReportTests {
     @Test func jsonComesBack() throws {
         let report = ReportFixture.report()
         let text = try JSONReport.encode(report)

@@ -1,10 +1,11 @@
 // A merged run must look as if one generator had measured everything. Runs that don't belong together are detected.
 import Base
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct RunMergeTests {
+@Suite(.shared) struct RunMergeTests {
     private func histogram(_ seed: UInt64, _ scale: Int) -> LatencyHistogram {
         var random = SeededRandom(seed: seed)
         var histogram = LatencyHistogram()

@@ -1,11 +1,12 @@
 // Tests a run's time series. Intervals are merged if they are too short or too many. No operation is lost or counted
 // twice in run.hlog, which another library reads.
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
 
-@Suite struct SeriesTests {
+@Suite(.shared) struct SeriesTests {
     private func point(_ from: Double, _ seconds: Double, _ latencies: [UInt64]) -> ScenarioPoint {
         var histogram = LatencyHistogram(.coarse)
         for latency in latencies { histogram.record(latency) }

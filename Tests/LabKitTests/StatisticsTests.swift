@@ -2,6 +2,7 @@
 // Fixtures/statistics.json, which Fixtures/statistics.py wrote.
 import Base
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import LabKit
@@ -41,7 +42,7 @@ private func isClose(_ value: Double, _ expected: Double, within tolerance: Doub
     abs(value - expected) <= tolerance * max(1, abs(expected))
 }
 
-@Suite struct StatisticsTests {
+@Suite(.shared) struct StatisticsTests {
     @Test func quantilesInterpolate() {
         let sample = Sample([4, 1, 3, 2])
         #expect(sample.median == 2.5)

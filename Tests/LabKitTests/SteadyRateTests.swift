@@ -1,8 +1,9 @@
 // The check distinguishes a falling or rising rate from one that is only noisy.
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct SteadyRateTests {
+@Suite(.shared) struct SteadyRateTests {
     private func check(_ rates: [UInt64], loop: ScenarioResult.Loop = .closed) -> Check? {
         var course = ScenarioSeries(scenario: "kv_a")
         for (second, rate) in rates.enumerated() {

@@ -1,8 +1,9 @@
 // run.csv, report.md and junit.xml: their shape, and texts that would break it.
 import LabKit
+import SuiteTraits
 import Testing
 
-@Suite struct TextReportTests {
+@Suite(.shared) struct TextReportTests {
     @Test func csvHasAFieldForEachColumn() {
         var report = ReportFixture.report()
         report.scenarios[1].title = "a, \"b\""

@@ -1,12 +1,13 @@
 // The closed loop in simulated time: it counts and times exactly, checks values, and finds the write that a server
 // lost. Unless a test says otherwise, each answer takes 10 ms.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabScenarios
 @testable import LoadCore
 
-@Suite struct ClosedLoopTests {
+@Suite(.shared) struct ClosedLoopTests {
     private let codec = KeyValueCodec(seed: 11, valueBytes: 64)
 
     private func write(_ servers: SimulatedServers) throws -> KeyValueScenario.Written {

@@ -2,6 +2,7 @@
 import ArgumentParser
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabCluster
@@ -9,7 +10,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct CommandTests {
+@Suite(.shared) struct CommandTests {
     @Test func everythingHasItsLine() throws {
         for topic in ListCommand.Topic.allCases {
             let rows = ListCommand.rows(topic)

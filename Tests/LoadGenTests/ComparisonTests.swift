@@ -2,6 +2,7 @@
 import ArgumentParser
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabComparison
@@ -33,7 +34,7 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
     return result
 }
 
-@Suite struct ComparisonTests {
+@Suite(.shared) struct ComparisonTests {
     @Test func whatCannotWorkIsRefused() throws {
         for line in [
             ["backends", "HEAD"], ["commits", "HEAD"], ["runs"], ["backends", "--blocks", "1"],

@@ -1,11 +1,12 @@
 // The servers' counters and the operations are counted over the same span.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabScenarios
 @testable import LoadCore
 
-@Suite struct CostMeterTests {
+@Suite(.shared) struct CostMeterTests {
     @Test func eachLapHasItsOwnOperations() {
         var syncs = 100
         var meter = CostMeter {

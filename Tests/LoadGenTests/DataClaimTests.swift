@@ -1,12 +1,13 @@
 // A new run removes the data of dead runs and leaves the data of live runs alone.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import LabCluster
 @testable import LoadCore
 
-@Suite struct DataClaimTests {
+@Suite(.exclusive) struct DataClaimTests {
     private let parent = FileManager.default.temporaryDirectory.appendingPathComponent("claims-\(UUID())").path
 
     private func names() -> Set<String> {

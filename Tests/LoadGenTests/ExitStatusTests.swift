@@ -1,11 +1,12 @@
 // The exit status of several runs: nothing that happens later hides lost data.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LoadCore
 @testable import LoadGenCommands
 
-struct ExitStatusTests {
+@Suite(.shared) struct ExitStatusTests {
     private let good = RunReport(
         run: "r", suite: "main", name: nil, command: [], started: .now(), seed: 1, nodes: 3,
         identity: RunIdentity(

@@ -1,11 +1,12 @@
 // Two rules of Docs/Honesty.md: a sustained rate leaves no compaction debt, and memory layout varies between blocks.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabComparison
 @testable import LabScenarios
 
-@Suite struct HonestyTests {
+@Suite(.shared) struct HonestyTests {
     @Test func debtThatGrowsIsTold() {
         #expect(CompactionDebt.check(before: 0, after: 0).passed)
         #expect(CompactionDebt.check(before: 100e6, after: 105e6).passed)

@@ -1,11 +1,12 @@
 // The ledgers must find every lost, stale, foreign or duplicate write, without false alarms for unknown outcomes.
 import LabKit
 import Records
+import SuiteTraits
 import Testing
 
 @testable import LoadCore
 
-@Suite struct LedgerTests {
+@Suite(.shared) struct LedgerTests {
     @Test func keyValueVerdicts() {
         var ledger = KeyValueLedger(keys: 100..<110)
         let first = ledger.issue(101)

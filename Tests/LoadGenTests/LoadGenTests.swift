@@ -5,6 +5,7 @@ import CommandOptions
 import Foundation
 import Glibc
 import LabKit
+import SuiteTraits
 import TestSupport
 import Testing
 
@@ -13,7 +14,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct LoadGenTests {
+@Suite(.exclusive) struct LoadGenTests {
     @Test func onlyADebugBuildInACheckoutRebuildsItself() {
         func decide(_ isDebug: Bool, _ isAllowed: Bool, _ checkout: String?) -> ReleaseBuild.Decision {
             ReleaseBuild.decide(

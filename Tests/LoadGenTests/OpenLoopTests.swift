@@ -1,6 +1,7 @@
 // The open loop in simulated time: writes are timed from their due time, failed ones move to the next node, and the gap
 // of an outage is measured. Unless a test says otherwise, each answer takes 10 ms.
 import LabKit
+import SuiteTraits
 import TestSupport
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct OpenLoopTests {
+@Suite(.exclusive) struct OpenLoopTests {
     private let codec = KeyValueCodec(seed: 12, valueBytes: 32)
     private let control = OpenLoopControl()
     private static let tryAgain = SimulatedServers.Answer.text("-TRYAGAIN no leader\r\n")

@@ -1,11 +1,12 @@
 // `--progress`: its values, and the lines that programs read.
 import ArgumentParser
+import SuiteTraits
 import Testing
 
 @testable import LabScenarios
 @testable import LoadCore
 
-@Suite struct ProgressTests {
+@Suite(.shared) struct ProgressTests {
     @Test func theOptionReachesThePlan() throws {
         #expect(try LabOptions.parse(["--progress", "none"]).plan(.main, command: []).progress == .silent)
         #expect(throws: (any Error).self) { try LabOptions.parse(["--progress", "loud"]) }

@@ -1,9 +1,10 @@
 // Tests the parser with replies truncated at every byte, and with malformed input.
+import SuiteTraits
 import Testing
 
 @testable import LoadCore
 
-@Suite struct RESPParserTests {
+@Suite(.shared) struct RESPParserTests {
     private func parse(_ text: String) -> (kind: RESPReply.Kind, payload: String, count: Int)? {
         Array(text.utf8).withUnsafeBytes { bytes in
             guard case .reply(let reply) = RESPParser.parse(bytes) else { return nil }

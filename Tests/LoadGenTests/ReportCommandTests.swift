@@ -2,13 +2,14 @@
 import ArgumentParser
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabComparison
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct ReportCommandTests {
+@Suite(.shared) struct ReportCommandTests {
     private static let environment = RunEnvironment.capture(dataFolder: "/", checkout: nil)
 
     private func run(_ name: String) -> RunReport {

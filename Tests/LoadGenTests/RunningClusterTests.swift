@@ -1,6 +1,7 @@
 // Unit tests for using an external cluster: leader lookup, cleanup of a run's topics and keys, and live metrics.
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabCluster
@@ -8,7 +9,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct RunningClusterUnitTests {
+@Suite(.shared) struct RunningClusterUnitTests {
     @Test func theLeaderStandsInTheAnswerToINFO() {
         let answer = "# Replication\r\nleader:node2\r\nleader_address:127.0.0.1:7002\r\n# Health\r\n"
         #expect(RunningCluster.leader(in: answer) == "127.0.0.1:7002")

@@ -1,13 +1,14 @@
 // What `LoadGen selftest` checks within 5 % in real time, checked exactly in simulated time: the loops report the
 // response times and rates that follow from a server's script.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabScenarios
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct ScriptedLatencyTests {
+@Suite(.shared) struct ScriptedLatencyTests {
     /// Answers take 60 ms. Those that are due in the first 200 ms of a second come at 200 ms.
     private let stalling = ServerScript(serviceSeconds: 0.06, pauseSeconds: 0.2, cycleSeconds: 1)
     private let codec = KeyValueCodec(seed: 21, valueBytes: 32)

@@ -1,11 +1,12 @@
 // The rows of the skip list: each variant finds all of its entries again and has a name of its own.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabScenarios
 @testable import LoadCore
 
-@Suite struct SkipListScenarioTests {
+@Suite(.shared) struct SkipListScenarioTests {
     @Test func everyVariantHasTwoRows() throws {
         let live = LiveCounters()
         var names: [String] = []

@@ -1,5 +1,6 @@
 // Some suites expand to several command lines. LoadGen must accept each one, and options apply to all of them.
 import ArgumentParser
+import SuiteTraits
 import Testing
 
 @testable import LabCluster
@@ -8,7 +9,7 @@ import Testing
 @testable import LoadGenCommands
 @testable import StorageLab
 
-@Suite struct SuiteCommandTests {
+@Suite(.shared) struct SuiteCommandTests {
     private func stages(_ line: String...) throws -> [LabRun.Stage] {
         let command = try #require(try LoadGenCommand.parseSubcommand(line) as? SuiteCommand)
         return try command.stages(line)

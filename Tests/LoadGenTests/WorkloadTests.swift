@@ -3,6 +3,7 @@ import ArgumentParser
 import Base
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabCluster
@@ -10,7 +11,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct WorkloadTests {
+@Suite(.shared) struct WorkloadTests {
     private let codec = KeyValueCodec(seed: 13, valueBytes: 32)
 
     private func plan(_ arguments: [String]) throws -> SuitePlan {

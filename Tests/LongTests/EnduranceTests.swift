@@ -1,10 +1,11 @@
 // The soak: a steady load on topics with short retention must not make memory, files or disk use grow. It takes five
 // minutes, or `STRATA_SOAK_SECONDS`.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct EnduranceTests {
+@Suite(.exclusive(minutes: 60)) struct EnduranceTests {
     private static let soakSeconds =
         ProcessInfo.processInfo.environment["STRATA_SOAK_SECONDS"].flatMap { Double($0) } ?? 300
 

@@ -1,10 +1,11 @@
 // The last release and today's Server in one cluster: up, one node at a time, and back, while a client writes.
 import Foundation
 import StrataClient
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite(.serialized) struct MixedVersionTests {
+@Suite(.exclusive(minutes: 60)) struct MixedVersionTests {
     /// Builds the last release from git, unless an earlier run has.
     private func lastRelease(folder: String) throws -> String {
         let commit = try #require(KeptRelease.all().last).commit

@@ -1,9 +1,10 @@
 // Allocations from page sources and arenas are disjoint, aligned, writable, and within the capacity.
+import SuiteTraits
 import Testing
 
 @testable import Memory
 
-@Suite struct ArenaTests {
+@Suite(.shared) struct ArenaTests {
     @Test(arguments: AllocatorKind.allCases) func pagesAreAlignedAndWritable(kind: AllocatorKind) throws {
         let source = try PageSource(kind)
         for bytes in [1, 4096, 4097, 1 << 20, 2 << 20, 3 << 20 | 1] {

@@ -1,11 +1,12 @@
 // Allocations are disjoint, aligned, returned to their allocator, reused, and counted.
 import Glibc
+import SuiteTraits
 import Testing
 
 @testable import Memory
 
 /// The counters are process-wide and other suites allocate too, so each test that reads them runs in its own process.
-@Suite struct MemoryAllocationTests {
+@Suite(.shared) struct MemoryAllocationTests {
     @Test func allocationsAreDisjointAndKeepTheirContent() async {
         await #expect(processExitsWith: .success) {
             for kind in AllocatorKind.allCases { try MemoryAllocationTests.fillAndFree(kind) }

@@ -8,10 +8,11 @@ import Raft
 import SegmentedLog
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct DeprecatedFormTests {
+@Suite(.shared) struct DeprecatedFormTests {
     private let disk = SimulatedFileSystem(seed: 1)
 
     private func put(_ key: UInt8) throws -> WriteBatch {

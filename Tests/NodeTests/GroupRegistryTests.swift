@@ -1,11 +1,12 @@
 // The registry of a node's groups survives a power cut. A lost or damaged registry is never mistaken for an empty one.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import StrataNode
 
-@Suite struct GroupRegistryTests {
+@Suite(.shared) struct GroupRegistryTests {
     private let disk = SimulatedFileSystem(seed: 1)
     private static let path = "data/node/raft/registry"
 

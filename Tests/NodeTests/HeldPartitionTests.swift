@@ -1,11 +1,12 @@
 // Tests how a partition's files are named, and how the partition is identified from those names alone.
 import Cluster
 import Raft
+import SuiteTraits
 import Testing
 
 @testable import StrataNode
 
-@Suite struct HeldPartitionTests {
+@Suite(.shared) struct HeldPartitionTests {
     private static let group = GroupID(rawValue: 21)
 
     @Test func aNameThatIsTooLongForAFileIsReplacedByItsNumber() {

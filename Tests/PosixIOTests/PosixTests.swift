@@ -3,6 +3,7 @@
 import FileIO
 import Glibc
 import PosixIO
+import SuiteTraits
 import Testing
 
 /// Calls `body` with an empty folder, which is removed afterwards.
@@ -15,7 +16,7 @@ func withTemporaryFolder(_ body: (PosixFileSystem, String) throws -> Void) throw
     try body(files, folder)
 }
 
-@Suite struct PosixTests {
+@Suite(.shared) struct PosixTests {
     @Test func theLockNamesItsOwner() throws {
         try withTemporaryFolder { files, folder in
             let lock = try files.lock(folder)

@@ -1,9 +1,10 @@
 // Followers learn of a commit either at once, or with the next entries or tick.
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct CommitAnnouncementTests {
+@Suite(.shared) struct CommitAnnouncementTests {
     @Test func followersLearnACommitWithoutWaitingForMore() throws {
         var solo = Solo()
         solo.leadAndCommit()

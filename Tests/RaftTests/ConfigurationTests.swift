@@ -1,5 +1,6 @@
 // Tests membership changes rule by rule: their effect on a configuration and on a running group.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
@@ -8,7 +9,7 @@ private typealias Change = ConfigurationChange
 
 private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) } }
 
-@Suite struct ConfigurationTests {
+@Suite(.shared) struct ConfigurationTests {
     @Test func oneStepIsSimple() throws {
         let start = Configuration(voters: nodes(1, 2, 3))
         let added = try start.applying(Change([.init(.addVoter, NodeID(4))]))
@@ -79,7 +80,7 @@ private func nodes(_ numbers: UInt64...) -> [NodeID] { numbers.map { NodeID($0) 
     }
 }
 
-@Suite struct MembershipTests {
+@Suite(.shared) struct MembershipTests {
     /// Applies all committed entries on every node. `changes` maps a log index to its configuration change.
     private func apply(_ cluster: inout Cluster, _ changes: [LogIndex: ConfigurationChange]) {
         for _ in 0..<6 {

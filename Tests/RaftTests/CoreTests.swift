@@ -1,10 +1,11 @@
 // Tests election, replication and commit in a small cluster whose messages and disks the test drives.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct CoreTests {
+@Suite(.shared) struct CoreTests {
     @Test func soleVoterLeadsAndCommitsOnlyOnceDurable() throws {
         var cluster = Cluster(size: 1, seed: 1)
         cluster.step(1, .campaign)

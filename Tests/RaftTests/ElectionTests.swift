@@ -1,10 +1,11 @@
 // Elections, rule by rule. Cases that other implementations got wrong are named after what went wrong there.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct ElectionTests {
+@Suite(.shared) struct ElectionTests {
     @Test func termAndVoteLeaveInOneHardState() {
         var solo = Solo()
         solo.receive(.vote, from: 2, term: 5) { $0.index = 0 }

@@ -1,10 +1,11 @@
 // Tests small parts against simple models: term runs, majorities, the window of appends in flight, and random numbers.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct TermRunsTests {
+@Suite(.shared) struct TermRunsTests {
     /// The same log as a plain array of terms.
     private struct Model {
         var base = SnapshotPoint()
@@ -71,7 +72,7 @@ import Testing
     }
 }
 
-@Suite struct QuorumTests {
+@Suite(.shared) struct QuorumTests {
     @Test(arguments: 1...7)
     func agreesWithSortingInAnyOrderOfUpdates(count: Int) {
         var random = SplitMix64(seed: UInt64(count))
@@ -98,7 +99,7 @@ import Testing
     }
 }
 
-@Suite struct ProgressTests {
+@Suite(.shared) struct ProgressTests {
     @Test func windowCountsMessagesAndBytes() {
         var window = InflightWindow()
         for last in 1...5 as ClosedRange<LogIndex> { window.add(last: last * 10, bytes: 7) }
@@ -133,7 +134,7 @@ import Testing
     }
 }
 
-@Suite struct RandomTests {
+@Suite(.shared) struct RandomTests {
     @Test func followsTheReferenceSequence() {
         var random = SplitMix64(seed: 1_234_567)
         #expect(random.next() == 6_457_827_717_110_365_317)

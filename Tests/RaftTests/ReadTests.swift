@@ -1,10 +1,11 @@
 // ReadIndex, rule by rule.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct ReadTests {
+@Suite(.shared) struct ReadTests {
     private func echo(_ solo: inout Solo, from: UInt64, _ context: UInt64) {
         solo.receive(.heartbeatResponse, from: from, term: solo.core.term) { $0.context = context }
     }

@@ -1,11 +1,12 @@
 // Tests members whose log lost entries, and the commit index in the hard state. Scenarios/24-* and Scenarios/23-* show
 // the full message exchanges.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct RecoveryTests {
+@Suite(.shared) struct RecoveryTests {
     private func damaged(terms: [Term] = [1], commit: LogIndex = 0, isMarked: Bool = true) -> Solo {
         var starts: [TermStart] = []
         if !terms.isEmpty { starts.append(TermStart(index: 1, term: 1)) }

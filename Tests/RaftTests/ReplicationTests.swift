@@ -1,10 +1,11 @@
 // Replication, rule by rule: matching, conflicts, commit, flow control, and the completions of storage.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct ReplicationTests {
+@Suite(.shared) struct ReplicationTests {
     // MARK: Commit
 
     @Test func entriesOfEarlierTermsAreNotCommittedByCounting() {

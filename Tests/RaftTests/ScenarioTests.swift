@@ -4,6 +4,7 @@
 
 import Foundation
 import RaftSimulation
+import SuiteTraits
 import Testing
 
 private let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Scenarios")
@@ -13,7 +14,7 @@ private func scenarios() -> [String] {
     return names.filter { $0.hasSuffix(".txt") }.sorted()
 }
 
-@Suite struct ScenarioTests {
+@Suite(.shared) struct ScenarioTests {
     @Test(arguments: scenarios())
     func holds(name: String) throws {
         let text = try String(contentsOf: folder.appending(path: name), encoding: .utf8)

@@ -2,6 +2,7 @@
 // each seed before it runs, which names the culprit when a precondition of the core stops the process.
 
 import Glibc
+import SuiteTraits
 import Testing
 
 @testable import Raft
@@ -26,7 +27,7 @@ private func simulate(_ seed: UInt64) -> Simulation? {
     }
 }
 
-@Suite struct SimulationTests {
+@Suite(.shared) struct SimulationTests {
     @Test(.enabled(if: number("RAFT_SEED") == nil), arguments: 0..<chunkCount)
     func invariantsHoldUnderFaults(chunk: Int) {
         var counts = SimulationCounts()

@@ -1,10 +1,11 @@
 // Snapshots and compaction, rule by rule.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 
-@Suite struct SnapshotTests {
+@Suite(.shared) struct SnapshotTests {
     private func receiveSnapshot(_ solo: inout Solo, term: Term, index: LogIndex, logTerm: Term, from: UInt64 = 2) {
         solo.receive(.snapshot, from: from, term: term) { message in
             message.index = index

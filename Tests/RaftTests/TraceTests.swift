@@ -1,11 +1,12 @@
 // The trace that `RaftCheck replay` prints.
 
+import SuiteTraits
 import Testing
 
 @testable import Raft
 @testable import RaftSimulation
 
-@Suite struct TraceTests {
+@Suite(.shared) struct TraceTests {
     @Test(arguments: [2, 3, 11] as [UInt64])
     func tracingDoesNotChangeTheRun(seed: UInt64) throws {
         let run = SeedRun(seed: seed, events: 500)

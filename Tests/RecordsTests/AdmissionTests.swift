@@ -1,9 +1,10 @@
 // A broker admits a batch only if its records are readable and it sets no field that is reserved for the broker. Each
 // batch refused here would break its readers, or advance the high watermark by records that don't exist.
 import Records
+import SuiteTraits
 import Testing
 
-@Suite struct AdmissionTests {
+@Suite(.shared) struct AdmissionTests {
     private func refused(_ batch: ForgedBatch, _ code: RecordsError.Code, _ part: String, line: Int = #line) {
         refused(batch.bytes, code, part, line: line)
     }

@@ -1,8 +1,9 @@
 // Record batches use Kafka's format version 2. Records survive encoding, and damage is always detected.
 import Records
+import SuiteTraits
 import Testing
 
-@Suite struct RecordBatchTests {
+@Suite(.shared) struct RecordBatchTests {
     static let time: Int64 = 1_700_000_000_000
 
     /// Encoded independently by a short Python script, written from the format's description.

@@ -1,8 +1,9 @@
 // With every codec, a batch either shrinks or stays uncompressed, and its records read back unchanged.
 import Records
+import SuiteTraits
 import Testing
 
-@Suite struct RecordCompressorTests {
+@Suite(.shared) struct RecordCompressorTests {
     private enum Content: CaseIterable {
         case text, runs, noise
 

@@ -3,10 +3,11 @@
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct AppendTogetherTests {
+@Suite(.shared) struct AppendTogetherTests {
     /// More logs than fit into one batch.
     private static let logs = 70
 

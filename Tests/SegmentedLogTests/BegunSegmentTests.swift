@@ -3,9 +3,10 @@
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
-@Suite struct BegunSegmentTests {
+@Suite(.shared) struct BegunSegmentTests {
     private static func frames(_ indexes: ClosedRange<UInt64>) -> FrameBatch {
         var frames = FrameBatch()
         for index in indexes {

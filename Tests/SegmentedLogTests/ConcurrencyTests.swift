@@ -2,10 +2,11 @@
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct ConcurrencyTests {
+@Suite(.shared) struct ConcurrencyTests {
     /// Each payload holds its entry's index and term. This exposes a read that mixes data from both sides of a
     /// truncation.
     static func batch(from first: UInt64, count: UInt64, term: UInt64) -> FrameBatch {

@@ -4,6 +4,7 @@ import Base
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 /// A log and its expected contents, on a disk that may lose power at any change.
@@ -106,7 +107,7 @@ extension LogModel {
     }
 }
 
-@Suite struct CrashRecoveryTests {
+@Suite(.shared) struct CrashRecoveryTests {
     static func run(seeds: Range<UInt64>) throws -> (crashes: Int, framesLost: Int) {
         var crashes = 0
         var framesLost = 0

@@ -4,10 +4,11 @@ import Base
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct DamageTests {
+@Suite(.shared) struct DamageTests {
     /// The files of a log with a few segments, and its expected entries.
     struct Sample {
         var files: [(name: String, bytes: [UInt8])] = []

@@ -2,10 +2,11 @@
 import FileIO
 import PosixIO
 import SegmentedLog
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct DamagedFolderTests {
+@Suite(.shared) struct DamagedFolderTests {
     /// Uses two partitions of a topic with the longest allowed name. Their names differ only at the end.
     @Test func foldersWithTheLongestNamesAreSetAside() throws {
         let folder = try TemporaryFolder()

@@ -2,9 +2,10 @@
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
-@Suite struct FailedTrimTests {
+@Suite(.shared) struct FailedTrimTests {
     @Test(arguments: [false, true]) func theNextRemovalLeavesNoHole(resets: Bool) throws {
         let files = SimulatedFileSystem(seed: 1)
         let options = SegmentedLogTests.smallOptions()

@@ -1,8 +1,9 @@
 // Frames in memory: encoding, validation of foreign bytes, slices and joins.
 import SegmentedLog
+import SuiteTraits
 import Testing
 
-@Suite struct FrameBatchTests {
+@Suite(.shared) struct FrameBatchTests {
     @Test func validatedBytesAreTheSameBatch() throws {
         var model = LogModel()
         let batch = model.grow(frames: 20, seed: 3)

@@ -3,10 +3,11 @@ import CEngine
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct GoldenFileTests {
+@Suite(.shared) struct GoldenFileTests {
     private static func model() -> (LogModel, [FrameBatch]) {
         var model = LogModel()
         let batches = (0..<12).map { step in model.grow(frames: step % 3 + 1, seed: UInt64(step)) }

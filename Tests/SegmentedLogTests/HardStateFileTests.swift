@@ -3,10 +3,11 @@ import CEngine
 import FileIO
 import PosixIO
 import SegmentedLog
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct HardStateFileTests {
+@Suite(.shared) struct HardStateFileTests {
     @Test(arguments: RealDisk.granted) func storesAreLoaded(disk: RealDisk) throws {
         try withTemporaryFolder(on: disk) { folder, files in
             try files.createDirectory(folder)

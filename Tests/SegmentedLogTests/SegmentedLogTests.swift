@@ -3,10 +3,11 @@
 import FileIO
 import PosixIO
 import SegmentedLog
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct SegmentedLogTests {
+@Suite(.shared) struct SegmentedLogTests {
     /// Small segments, so that a few appends close some.
     static func smallOptions(_ naming: SegmentedLog.Naming = .offset) -> SegmentedLog.Options {
         var options = SegmentedLog.Options()

@@ -2,11 +2,12 @@
 // lose the durable batches that follow such a marker.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import SegmentedLog
 
-@Suite struct UnsyncedMarkerTests {
+@Suite(.shared) struct UnsyncedMarkerTests {
     private static func batch(_ index: UInt64) -> FrameBatch {
         var batch = FrameBatch()
         batch.append(

@@ -3,9 +3,10 @@
 import FileIO
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
-@Suite struct UnsyncedWritesTests {
+@Suite(.shared) struct UnsyncedWritesTests {
     private static let path = "group.state"
 
     @Test func onlyAPowerCutLosesWrites() throws {

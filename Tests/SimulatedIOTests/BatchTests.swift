@@ -4,9 +4,10 @@ import Base
 import FileIO
 import PosixIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
-@Suite struct BatchTests {
+@Suite(.shared) struct BatchTests {
     /// Memory for a batch's reads.
     private func withBuffer(_ count: Int, _ body: (UnsafeMutableRawBufferPointer) throws -> Void) throws {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: FileCaching.alignmentBytes)

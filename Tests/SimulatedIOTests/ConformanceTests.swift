@@ -4,6 +4,7 @@ import FileIO
 import Glibc
 import PosixIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 import UringIO
 
@@ -52,7 +53,7 @@ func expectFailure(
     #expect(error?.reason == reason, sourceLocation: sourceLocation)
 }
 
-@Suite struct ConformanceTests {
+@Suite(.shared) struct ConformanceTests {
     @Test(arguments: Backend.allCases)
     func openModes(backend: Backend) throws {
         try backend.withFolder { files, folder in

@@ -2,9 +2,10 @@
 // the same outcome.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
-@Suite struct CrashTests {
+@Suite(.shared) struct CrashTests {
     @Test func syncedBytesSurviveAndUnsyncedOnesAreOldOrNew() throws {
         var sectorsOld = 0
         var sectorsNew = 0

@@ -4,9 +4,10 @@ import FaultyIO
 import FileIO
 import PosixIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
-@Suite struct WrapperTests {
+@Suite(.shared) struct WrapperTests {
     private func withDisk(_ body: (_ restart: () -> any FileSystem, String) throws -> Void) throws {
         try Backend.posix.withFolder { files, folder in
             try files.createDirectory(folder + "/data")
@@ -155,7 +156,7 @@ import Testing
     }
 }
 
-@Suite struct SimulatedFaultTests {
+@Suite(.shared) struct SimulatedFaultTests {
     @Test func aMisdirectedWriteSucceedsAndLandsElsewhere() throws {
         let files = SimulatedFileSystem(seed: 1)
         let file = try files.open("file", .create)

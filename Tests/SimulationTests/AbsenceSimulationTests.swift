@@ -9,6 +9,7 @@ import Records
 import SegmentedLog
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -66,7 +67,7 @@ struct AbsenceCluster {
     }
 }
 
-@Suite struct AbsenceSimulationTests {
+@Suite(.shared) struct AbsenceSimulationTests {
     /// n1 and n2 acknowledge records that n3 lacks. Then n1 stays down and n2 loses its folder.
     @Test func aDeletedTopicFolderForgetsNothingThatWasAcknowledged() throws {
         for seed in 1...6 as ClosedRange<UInt64> {

@@ -5,10 +5,11 @@ import Cluster
 import Records
 import SegmentedLog
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct BrokerStatisticsSimulationTests {
+@Suite(.shared) struct BrokerStatisticsSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let partitions: UInt32 = 6
 

@@ -6,12 +6,13 @@ import FileIO
 import KeyValue
 import Raft
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import StrataNode
 
-@Suite struct BudgetSimulationTests {
+@Suite(.shared) struct BudgetSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
     /// The digits behind the last `-` are the number, so two partitions never share a file; and every file's name fits.

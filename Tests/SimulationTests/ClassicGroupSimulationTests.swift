@@ -4,6 +4,7 @@ import Cluster
 import ConsumerGroups
 import GroupService
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -154,7 +155,7 @@ extension ClassicClient.State {
     }
 }
 
-@Suite struct ClassicGroupSimulationTests {
+@Suite(.shared) struct ClassicGroupSimulationTests {
     @Test(arguments: (0..<3).map { UInt64($0) })
     func noPartHasTwoOwners(seed: UInt64) throws {
         let cluster = try SimulatedCluster(seed: 700 + seed)

@@ -1,10 +1,11 @@
 // A host that has stopped refuses requests, so that no caller waits forever.
 import Cluster
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct ClosedHostSimulationTests {
+@Suite(.shared) struct ClosedHostSimulationTests {
     @Test func queuedAndLateRequestsAreRefused() throws {
         let cluster = try SimulatedCluster(seed: 9)
         let node = try #require(cluster.nodes[0].node)

@@ -5,6 +5,7 @@ import Cluster
 import KeyValue
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -25,7 +26,7 @@ private func number(_ bytes: [UInt8]) -> UInt64 {
     UInt64(String(decoding: bytes, as: UTF8.self)) ?? .max
 }
 
-@Suite struct ClusterSimulationTests {
+@Suite(.shared) struct ClusterSimulationTests {
     private static let steps = 40
     private static let stepsMax = 400
     /// A run needs more acknowledged key writes than this to be meaningful.

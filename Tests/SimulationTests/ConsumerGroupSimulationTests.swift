@@ -4,13 +4,14 @@ import Cluster
 import ConsumerGroups
 import GroupService
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
 private let second: UInt64 = 1_000_000_000
 private let partitions: UInt32 = 8
 
-@Suite struct ConsumerGroupSimulationTests {
+@Suite(.shared) struct ConsumerGroupSimulationTests {
     private final class Run {
         let seed: UInt64
         let cluster: SimulatedCluster

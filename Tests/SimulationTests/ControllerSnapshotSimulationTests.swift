@@ -9,10 +9,11 @@ import Raft
 import SegmentedLog
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct ControllerSnapshotSimulationTests {
+@Suite(.shared) struct ControllerSnapshotSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let folder = "data/node/controller"
     private static let state = "data/node/controller/state"

@@ -5,9 +5,10 @@ import Cluster
 import FileIO
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Testing
 
-@Suite struct DamageSimulationTests {
+@Suite(.shared) struct DamageSimulationTests {
     private static let values = (0..<6).map { "m\($0)" }
     private static let segment = "data/tt-0/00000000000000000000.log"
 

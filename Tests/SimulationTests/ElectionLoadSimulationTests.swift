@@ -4,10 +4,11 @@ import Broker
 import Cluster
 import Raft
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct ElectionLoadSimulationTests {
+@Suite(.shared) struct ElectionLoadSimulationTests {
     private static let partitions = 300
     private static let second: UInt64 = 1_000_000_000
     private static let syncTime: UInt64 = 1_500_000

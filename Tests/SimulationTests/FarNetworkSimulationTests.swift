@@ -4,10 +4,11 @@ import Cluster
 import KeyValue
 import Raft
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct FarNetworkSimulationTests {
+@Suite(.shared) struct FarNetworkSimulationTests {
     static let second: UInt64 = 1_000_000_000
     static let millisecond: UInt64 = 1_000_000
 

@@ -9,10 +9,11 @@ import Raft
 import Records
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct FileFaultSimulationTests {
+@Suite(.shared) struct FileFaultSimulationTests {
     /// More on demand: `STRATA_FILE_FAULT_SEEDS=2000`.
     static let seeds = (seedFirst()..<seedFirst() + seedCount(40)).map { UInt64($0) }
 

@@ -6,9 +6,10 @@ import Raft
 import SegmentedLog
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Testing
 
-@Suite struct FlushSimulationTests {
+@Suite(.shared) struct FlushSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
     private final class Run {

@@ -4,10 +4,11 @@ import Broker
 import Cluster
 import KeyValue
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct HandoverSimulationTests {
+@Suite(.shared) struct HandoverSimulationTests {
     private final class Answers: Sendable {
         let state = Mutex((now: UInt64(0), acknowledged: 0, failed: [RequestError](), last: UInt64(0), gap: UInt64(0)))
         func add(_ result: Result<UInt64, RequestError>) {

@@ -5,12 +5,13 @@ import Raft
 import SegmentedLog
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Cluster
 
-@Suite struct HostileMessageSimulationTests {
+@Suite(.shared) struct HostileMessageSimulationTests {
     private final class Count: Sendable {
         let value = Mutex(0)
     }

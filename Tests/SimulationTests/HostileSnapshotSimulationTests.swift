@@ -5,6 +5,7 @@ import FileIO
 import Raft
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -12,7 +13,7 @@ import Testing
 @testable import KeyValue
 @testable import Storage
 
-@Suite struct HostileSnapshotSimulationTests {
+@Suite(.shared) struct HostileSnapshotSimulationTests {
     enum Content: String, CaseIterable, Sendable {
         /// A file with the right name and arbitrary content.
         case noStore

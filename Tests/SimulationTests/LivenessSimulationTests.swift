@@ -5,10 +5,11 @@ import Cluster
 import KeyValue
 import Raft
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct LivenessSimulationTests {
+@Suite(.shared) struct LivenessSimulationTests {
     static let partitions = 40
     static let second: UInt64 = 1_000_000_000
 

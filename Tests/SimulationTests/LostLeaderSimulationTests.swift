@@ -4,9 +4,10 @@ import Cluster
 import KeyValue
 import Raft
 import StrataNode
+import SuiteTraits
 import Testing
 
-@Suite struct LostLeaderSimulationTests {
+@Suite(.shared) struct LostLeaderSimulationTests {
     private static let millisecond: UInt64 = 1_000_000
 
     /// Virtual time from a crash of the leader, under load, until another one leads; in nanoseconds.

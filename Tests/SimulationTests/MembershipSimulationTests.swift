@@ -8,10 +8,11 @@ import KeyValue
 import Raft
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct MembershipSimulationTests {
+@Suite(.shared) struct MembershipSimulationTests {
     private final class Oracle: Sendable {
         let acknowledged = Mutex<[Int]>([])
         static func key(_ number: Int) -> [UInt8] { Array("key-\(number)".utf8) }

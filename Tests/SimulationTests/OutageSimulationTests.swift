@@ -7,10 +7,11 @@ import KeyValue
 import Raft
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct OutageSimulationTests {
+@Suite(.shared) struct OutageSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private static let partition = GroupID(rawValue: GroupID.firstPartition.rawValue + 1)
 

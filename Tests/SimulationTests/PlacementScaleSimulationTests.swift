@@ -3,12 +3,15 @@
 // Takes minutes, and therefore runs in the long tier only. STRATA_PLACEMENT_PARTITIONS sets another size.
 import Cluster
 import Foundation
+import SuiteTraits
 import Testing
 
 private let partitions =
     ProcessInfo.processInfo.environment["STRATA_PLACEMENT_PARTITIONS"].flatMap { UInt32($0) } ?? 1000
 
-@Suite(.enabled(if: ProcessInfo.processInfo.environment["TEST_TIER"] == "long", "set TEST_TIER=long"))
+@Suite(
+    .shared(minutes: 60), .enabled(if: ProcessInfo.processInfo.environment["TEST_TIER"] == "long", "set TEST_TIER=long")
+)
 struct PlacementScaleSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 

@@ -7,10 +7,11 @@ import Cluster
 import Raft
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct PlacementSimulationTests {
+@Suite(.shared) struct PlacementSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
     @Test(arguments: [UInt64(1), 2])

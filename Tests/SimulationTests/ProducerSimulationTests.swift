@@ -7,9 +7,10 @@ import Raft
 import Records
 import SegmentedLog
 import StrataNode
+import SuiteTraits
 import Testing
 
-@Suite struct ProducerSimulationTests {
+@Suite(.shared) struct ProducerSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
     /// A cluster of three with one partition and its producers.

@@ -4,10 +4,11 @@ import Broker
 import Cluster
 import Records
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct ReadinessSimulationTests {
+@Suite(.shared) struct ReadinessSimulationTests {
     /// Collects answers; the calls run on the host's turns.
     private final class Answer<Value: Sendable>: Sendable {
         private let state = Mutex<Result<Value, RequestError>?>(nil)

@@ -7,10 +7,11 @@ import SegmentedLog
 import SimulatedIO
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct RepairSimulationTests {
+@Suite(.shared) struct RepairSimulationTests {
     private static let second: UInt64 = 1_000_000_000
     private let cluster: SimulatedCluster
     private var node: SimulatedNode { cluster.nodes[0] }

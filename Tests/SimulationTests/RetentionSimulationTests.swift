@@ -10,10 +10,11 @@ import Records
 import SegmentedLog
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct RetentionSimulationTests {
+@Suite(.shared) struct RetentionSimulationTests {
     private static let second: UInt64 = 1_000_000_000
 
     /// Offsets and times of acknowledged records, and refusals.

@@ -5,10 +5,11 @@ import Cluster
 import Raft
 import SimulatedIO
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct SingleReplicaSimulationTests {
+@Suite(.shared) struct SingleReplicaSimulationTests {
     private static let patience: UInt64 = 20_000_000_000
     private let cluster: SimulatedCluster
 

@@ -5,10 +5,11 @@ import Cluster
 import KeyValue
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import Testing
 
-@Suite struct SnapshotSimulationTests {
+@Suite(.shared) struct SnapshotSimulationTests {
     static let seeds = (0..<24).map { UInt64($0) }
 
     static var settings: SnapshotSettings {

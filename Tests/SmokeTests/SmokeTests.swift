@@ -1,9 +1,10 @@
 // The whole product once: three real servers take keys and records, lose their leader, and forget nothing. Needs curl.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct SmokeTests {
+@Suite(.exclusive) struct SmokeTests {
     @Test func aClusterOutlivesItsLeader() throws {
         let cluster = try TestCluster()
         try cluster.start()

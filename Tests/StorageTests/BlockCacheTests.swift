@@ -3,12 +3,13 @@
 import Base
 import Memory
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct BlockCacheTests {
+@Suite(.shared) struct BlockCacheTests {
     /// Allocates a block filled with a byte derived from its table and offset. The cache or a pin takes ownership.
     private static func block(_ table: UInt64, _ offset: UInt64, size: Int) -> UnsafeRawBufferPointer {
         guard let start = try? MemoryAllocation.allocate(bytes: size, from: .arena) else {
@@ -121,7 +122,7 @@ import Testing
     }
 }
 
-@Suite struct MultiGetTests {
+@Suite(.shared) struct MultiGetTests {
     /// `multiGet` matches single reads with a cache for all, few or no blocks. The keys include memtable keys, deleted
     /// keys, absent keys and duplicates.
     @Test(arguments: [0, 6 << 10, 8 << 20]) func givesWhatSingleReadsGive(cacheBytes: Int) throws {

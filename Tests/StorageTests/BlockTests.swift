@@ -1,10 +1,11 @@
 // Tests blocks, filters, separators and the key hash. Awkward keys round-trip, and the parser survives any input.
 import Base
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct BlockTests {
+@Suite(.shared) struct BlockTests {
     private typealias Entry = (key: [UInt8], trailer: UInt64, value: [UInt8])
 
     private static func entries(_ random: inout SeededRandom, spread: UInt64) -> [Entry] {
@@ -170,7 +171,7 @@ import Testing
     }
 }
 
-@Suite struct BlockCodecTests {
+@Suite(.shared) struct BlockCodecTests {
     private func text(_ count: Int) -> [UInt8] { (0..<count).map { UInt8(truncatingIfNeeded: $0 % 23 + $0 / 100) } }
 
     @Test(arguments: [BlockCompression.lz4, .zstd]) func packedBlocksComeBack(compression: BlockCompression) throws {

@@ -3,12 +3,13 @@
 import Base
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct CompactionCrashTests {
+@Suite(.shared) struct CompactionCrashTests {
     private static let folder = LSMStoreTests.folder
 
     #if DEBUG

@@ -3,12 +3,13 @@
 import Base
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct CompactionTests {
+@Suite(.shared) struct CompactionTests {
     /// Sizes so small that every level is used.
     static func options(_ change: (inout LSMOptions) -> Void = { _ in }) -> LSMOptions {
         LSMStoreTests.options { options in

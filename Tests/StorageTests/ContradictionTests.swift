@@ -4,12 +4,13 @@ import Base
 import CEngine
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite struct ContradictionTests {
+@Suite(.shared) struct ContradictionTests {
     private func expectCorruption(_ body: () throws -> Void) {
         let error = #expect(throws: StorageError.self) { try body() }
         guard case .corruption? = error else {

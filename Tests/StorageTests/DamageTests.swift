@@ -1,11 +1,12 @@
 // With any byte flipped or cut off, the store reports damage or gives the right answer, never a wrong one.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct DamageTests {
+@Suite(.shared) struct DamageTests {
     private static let folder = "data/kv"
 
     private func sample(

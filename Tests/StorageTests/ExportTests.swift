@@ -4,9 +4,10 @@ import FileIO
 import Memory
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Testing
 
-@Suite struct ExportTests {
+@Suite(.shared) struct ExportTests {
     static func options() -> StoreOptions {
         var options = StoreOptions()
         options.lsm.memtableBytes = LSMOptions.memtableBytesMin

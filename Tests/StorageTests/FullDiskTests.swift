@@ -4,11 +4,12 @@ import Base
 import FileIO
 import Memory
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct FullDiskTests {
+@Suite(.shared) struct FullDiskTests {
     private static let folder = "data"
     private static let writes = 42
 

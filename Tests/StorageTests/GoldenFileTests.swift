@@ -4,12 +4,13 @@ import Base
 import CEngine
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite(.serialized) struct GoldenFileTests {
+@Suite(.shared, .serialized) struct GoldenFileTests {
     private static func fixture(_ golden: GoldenStore) throws -> [(name: String, bytes: [UInt8])] {
         try Fixture("Storage/" + golden.rawValue).load()
     }

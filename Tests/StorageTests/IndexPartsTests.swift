@@ -3,11 +3,12 @@
 import Base
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct IndexPartsTests {
+@Suite(.shared) struct IndexPartsTests {
     private typealias Entry = (key: [UInt8], value: [UInt8])
 
     private static func entries(_ seed: UInt64) -> [Entry] {

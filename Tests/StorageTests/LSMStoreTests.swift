@@ -4,12 +4,13 @@ import Base
 import FileIO
 import Memory
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite struct LSMStoreTests {
+@Suite(.shared) struct LSMStoreTests {
     static let folder = "data/kv"
 
     static func options(_ change: (inout LSMOptions) -> Void = { _ in }) -> LSMOptions {

@@ -1,11 +1,12 @@
 // A seal becomes durable only with the next edit, so a power cut may lose the seal and keep that edit.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct ManifestSealTests {
+@Suite(.shared) struct ManifestSealTests {
     private let whole: [UInt8]
     /// The position of the seal between the two edits.
     private let seal: Int

@@ -3,12 +3,13 @@
 import Base
 import Memory
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct MemTableIndexTests {
+@Suite(.shared) struct MemTableIndexTests {
     private func makeTables(_ capacity: Int = 4 << 20) throws -> (plain: MemTable, indexed: MemTable) {
         let source = try PageSource(.system)
         return (

@@ -2,11 +2,12 @@
 // checkpoints, which must preserve range deletes.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct RangeDeleteTests {
+@Suite(.shared) struct RangeDeleteTests {
     private func put(_ numbers: [Int], _ store: LSMStore, _ text: String = "v") throws {
         var batch = WriteBatch()
         for number in numbers { try batch.put(key: paddedKey(number), value: bytes(text)) }

@@ -1,12 +1,13 @@
 // Tests the skip list against a sorted array, with concurrent readers, and with a full arena.
 import Base
 import Memory
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct SkipListTests {
+@Suite(.shared) struct SkipListTests {
     private func makeList(_ capacity: Int = 8 << 20, seed: UInt64 = 1) throws -> SkipList {
         try SkipList(capacity: capacity, source: PageSource(.system), seed: seed)
     }

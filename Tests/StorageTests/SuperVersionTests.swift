@@ -5,12 +5,13 @@ import FileIO
 import Glibc
 import Memory
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct SuperVersionTests {
+@Suite(.shared) struct SuperVersionTests {
     private static let keys = 200
 
     @Test(arguments: [false, true]) func readersNeverMissWhatWasAppliedWhileViewsGo(hasIndex: Bool) throws {

@@ -1,9 +1,10 @@
 // Write batches keep their operations through encoding, and malformed bytes are refused.
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct WriteBatchTests {
+@Suite(.shared) struct WriteBatchTests {
     private func sample() throws -> WriteBatch {
         var batch = WriteBatch()
         try batch.put(key: bytes("name"), value: bytes("Strata"))

@@ -1,8 +1,9 @@
 // The data folders and backups that each release wrote open whole with today's Server.
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite(.serialized) struct StoredClusterTests {
+@Suite(.exclusive) struct StoredClusterTests {
     private static let engines = ["lsm", "hashlog"]
 
     /// One node was killed and two were stopped. Some keys are in the stores' files, and some only in the log.

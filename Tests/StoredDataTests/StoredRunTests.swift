@@ -1,9 +1,10 @@
 // Today's LoadGen reads the results folder of each release, and finds the figures that the release wrote there.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite struct StoredRunTests {
+@Suite(.exclusive) struct StoredRunTests {
     /// The part of run.json that these tests compare. They read it without LoadGen's own types.
     private struct Run: Decodable {
         struct Scenario: Decodable {

@@ -1,10 +1,11 @@
 // Instruments count correctly from many threads. Their Prometheus output is checked against a golden text, and by
 // promtool if it is installed.
 import Foundation
+import SuiteTraits
 import Telemetry
 import Testing
 
-@Suite struct InstrumentTests {
+@Suite(.shared) struct InstrumentTests {
     @Test func oneNameAndLabelsIsOneInstrument() {
         let registry = MetricsRegistry()
         let first = registry.counter("strata_reads_total", help: "Reads.", labels: [("engine", "lsm")])
@@ -52,7 +53,7 @@ import Testing
     }
 }
 
-@Suite struct ExpositionTests {
+@Suite(.shared) struct ExpositionTests {
     /// A registry with every kind of instrument.
     static func sample() -> MetricsRegistry {
         let registry = MetricsRegistry()

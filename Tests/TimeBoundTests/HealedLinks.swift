@@ -3,13 +3,14 @@ import Base
 import Foundation
 import LabKit
 import StrataClient
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import LabCluster
 
 extension TimeBounds {
-    @Suite(.enabled(if: NamespaceNetwork.isPossible, "needs root and iproute2 for network namespaces"))
+    @Suite(.exclusive, .enabled(if: NamespaceNetwork.isPossible, "needs root and iproute2 for network namespaces"))
     struct HealedLinks {
         private static func cluster(_ folder: TemporaryFolder, _ arguments: [String]) throws -> EmbeddedCluster {
             var options = EmbeddedCluster.Options(folder: folder.path, seed: UInt64.random(in: 0 ... .max))

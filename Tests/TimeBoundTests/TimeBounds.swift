@@ -1,11 +1,12 @@
 // Goals of speed. They hold for release programs on an idle machine, so `Scripts/benchmarks --time-bounds` runs them,
 // one after another. The process tests prove the same mechanisms without a clock.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 @Suite(
-    .serialized,
+    .exclusive,
     .enabled(if: ProcessInfo.processInfo.environment["PROGRAMS"] != nil, "run Scripts/benchmarks --time-bounds"))
 struct TimeBounds {
     /// Prints a time and compares it with its bound.

@@ -1,11 +1,12 @@
 // The probe tells the truth about the kernel, and the backend really uses the ring when the kernel grants one.
 // SimulatedIOTests compares the results of its operations with those of the other backends.
 import FileIO
+import SuiteTraits
 import TestSupport
 import Testing
 import UringIO
 
-@Suite struct UringProbeTests {
+@Suite(.shared) struct UringProbeTests {
     /// Writes each of the bytes by an operation of its own, in one batch. Returns the backend's counters.
     private func write(_ count: UInt8, _ options: UringOptions = UringOptions()) throws -> UringStatistics {
         let folder = try TemporaryFolder()

@@ -4,6 +4,7 @@ import Base
 import CommandOptions
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabCluster
@@ -11,7 +12,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct ChaosTests {
+@Suite(.shared) struct ChaosTests {
     @Test func aSeedPlansTheSameFaultsAgain() {
         var (one, two, other) = (ChaosSchedule(seed: 5), ChaosSchedule(seed: 5), ChaosSchedule(seed: 6))
         let steps = (0..<60).map { _ in one.next() }

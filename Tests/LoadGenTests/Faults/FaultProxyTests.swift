@@ -2,13 +2,14 @@
 import Base
 import Glibc
 import LabKit
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import LabCluster
 @testable import LoadCore
 
-@Suite(.serialized) struct FaultProxyTests {
+@Suite(.exclusive) struct FaultProxyTests {
     /// Milliseconds; only a test that hangs waits this long.
     private static let waitMax: Int32 = 100_000
 

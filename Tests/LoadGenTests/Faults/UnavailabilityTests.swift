@@ -1,6 +1,7 @@
 // A fault that blocks writes for longer than its bound makes the run invalid. The verdict, the table, the checks and
 // the metrics all report it.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabCluster
@@ -8,7 +9,7 @@ import Testing
 @testable import LoadCore
 @testable import LoadGenCommands
 
-@Suite struct UnavailabilityTests {
+@Suite(.shared) struct UnavailabilityTests {
     private static let second: UInt64 = 1_000_000_000
 
     /// An acknowledgement each 10 ms from second 100 to second 160, with holes.

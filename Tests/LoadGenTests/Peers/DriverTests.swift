@@ -2,6 +2,7 @@
 // in memory, whose clock moves only when it is called.
 import Foundation
 import LabKit
+import SuiteTraits
 import SwiftProtobuf
 import Synchronization
 import TestSupport
@@ -39,7 +40,7 @@ private final class TimedStore: Sendable {
     }
 }
 
-@Suite struct DriverTests {
+@Suite(.exclusive) struct DriverTests {
     private let codec = KeyValueCodec(seed: 3, valueBytes: 64)
     private let store = TimedStore()
     private var writer: KeyValueWriter { KeyValueWriter(codec: codec, keys: 0..<4, clients: 0..<1, seed: 1) }

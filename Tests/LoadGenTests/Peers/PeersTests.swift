@@ -3,6 +3,7 @@
 import ArgumentParser
 import Foundation
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabComparison
@@ -30,7 +31,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     Array(text.utf8).withUnsafeBytes { use(RESPReply(kind: .bulk, payload: $0, byteCount: $0.count)) }
 }
 
-@Suite struct PeerProtocolTests {
+@Suite(.shared) struct PeerProtocolTests {
     /// A reply is found only when its last byte is there, and says how long it is.
     @Test(arguments: [
         (
@@ -132,7 +133,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     }
 }
 
-@Suite struct PeerLoadTests {
+@Suite(.shared) struct PeerLoadTests {
     private func load(_ servers: SimulatedServers) -> PeerLoad {
         var load = PeerLoad(warmupSeconds: 0.05, windowSeconds: 0.125)
         load.host = servers
@@ -184,7 +185,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     }
 }
 
-@Suite struct PeersCommandTests {
+@Suite(.shared) struct PeersCommandTests {
     @Test func whatCannotWorkIsRefused() throws {
         for line in [
             ["kv", "--blocks", "1"], ["storage", "--num", "10"], ["storage", "--db-bench", "/none"],

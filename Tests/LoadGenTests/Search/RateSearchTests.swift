@@ -1,11 +1,12 @@
 // The search finds a capacity that is known, is not misled by one bad trial, and judges a trial by what was due.
 import LabKit
+import SuiteTraits
 import Testing
 
 @testable import LabScenarios
 @testable import LoadCore
 
-@Suite struct RateSearchTests {
+@Suite(.shared) struct RateSearchTests {
     /// - Parameter isSustained: says whether a rate is sustained in the n-th trial.
     private func run(from first: Double, _ isSustained: (Double, Int) -> Bool) -> (answer: Double?, trials: Int) {
         var search = RateSearch(from: first)
@@ -55,7 +56,7 @@ import Testing
     }
 }
 
-@Suite struct RateTrialTests {
+@Suite(.shared) struct RateTrialTests {
     private static let second: UInt64 = 1_000_000_000
 
     /// - Parameter service: the n-th operation's latency in nanoseconds; nil if it fails after a second.

@@ -6,13 +6,14 @@ import IOBackend
 import LabKit
 import Memory
 import Storage
+import SuiteTraits
 import Testing
 
 @testable import LoadCore
 @testable import LoadGenCommands
 @testable import StorageLab
 
-struct StorageCommandTests {
+@Suite(.shared) struct StorageCommandTests {
     private func parse(_ line: String) throws -> StorageCommand {
         let arguments = StorageCommand.normalise(line.split(separator: " ").map(String.init))
         return try #require(try LoadGenCommand.parseSubcommand(arguments) as? StorageCommand)
@@ -89,7 +90,7 @@ struct StorageCommandTests {
     }
 }
 
-struct StorageRunTests {
+@Suite(.shared) struct StorageRunTests {
     private let folder = FileManager.default.temporaryDirectory.path + "/loadgen-storage-\(UUID().uuidString)"
 
     private func plan(_ line: String) throws -> StoragePlan {

@@ -4,6 +4,7 @@ import GRPCCore
 import SimulatedIO
 import StrataClient
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
@@ -21,7 +22,7 @@ private struct OneEmptyFile: Strata_V1_Backup.SimpleServiceProtocol {
     }
 }
 
-@Suite struct BackupNamesTests {
+@Suite(.exclusive) struct BackupNamesTests {
     /// A slash and a combining accent form one `Character`, but the kernel still sees the slash.
     private static let names = ["../outside", "../\u{301}outside"]
 

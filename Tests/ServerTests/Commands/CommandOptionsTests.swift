@@ -2,13 +2,14 @@
 import ArgumentParser
 import CommandOptions
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import ServerCommands
 @testable import ServerConfig
 @testable import ServerProgram
 
-@Suite struct CommandOptionsTests {
+@Suite(.exclusive) struct CommandOptionsTests {
     @Test func everyOptionTakesOneDash() throws {
         // Reading the declarations is slow without optimisation, so a command that has no new name is left out.
         var declared: Set<String> = []

@@ -1,9 +1,10 @@
 // Parsing of addresses as people type them, and the errors for invalid ones.
+import SuiteTraits
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct ListenAddressTests {
+@Suite(.shared) struct ListenAddressTests {
     @Test(arguments: [
         (":7001", "127.0.0.1", 7001),
         ("7001", "127.0.0.1", 7001),

@@ -1,12 +1,13 @@
 // The output formats of `Server consume`. A failed write is always reported.
 import Foundation
 import StrataClient
+import SuiteTraits
 import Testing
 
 @testable import ServerCommands
 @testable import ServerConfig
 
-@Suite struct RecordFormatTests {
+@Suite(.shared) struct RecordFormatTests {
     private func line(_ format: RecordFormat, _ record: IncomingRecord) -> String {
         var output: [UInt8] = []
         format.write(record, of: "t", to: &output)

@@ -1,11 +1,12 @@
 // How settings are parsed into a `ServerConfiguration`.
 import Configuration
 import FaultyIO
+import SuiteTraits
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct ServerConfigurationTests {
+@Suite(.shared) struct ServerConfigurationTests {
     private func configuration(_ values: [String: String]) throws -> ServerConfiguration {
         var keys: [AbsoluteConfigKey: ConfigValue] = [:]
         for (key, value) in values {

@@ -5,12 +5,13 @@ import Cluster
 import Configuration
 import Foundation
 import Logging
+import SuiteTraits
 import Testing
 
 @testable import ServerCommands
 @testable import ServerConfig
 
-@Suite struct SettingSourcesTests {
+@Suite(.shared) struct SettingSourcesTests {
     private func file(_ text: String, isYAML: Bool = false) throws -> ServerConfiguration {
         try EffectiveSettings([SettingValues(source: "the file", Array(text.utf8), isYAML: isYAML)]).configuration()
     }

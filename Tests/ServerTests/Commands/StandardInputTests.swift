@@ -1,11 +1,12 @@
 // Lines from a pipe: cut anywhere, with and without a last line feed, empty ones kept.
 import Foundation
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct StandardInputTests {
+@Suite(.exclusive) struct StandardInputTests {
     private func lines(_ chunks: [String]) async throws -> [String] {
         let pipe = Pipe()
         let reader = pipe.fileHandleForReading.fileDescriptor

@@ -2,12 +2,13 @@
 import NIOCore
 import NIOEmbedded
 import NIOSSL
+import SuiteTraits
 import Testing
 
 @testable import FrontEndKit
 @testable import ServerConfig
 
-@Suite struct ConnectionGateTests {
+@Suite(.shared) struct ConnectionGateTests {
     /// Stands in for the socket, and counts how often it is asked to read.
     private final class Reads: ChannelOutboundHandler {
         typealias OutboundIn = ByteBuffer

@@ -3,6 +3,7 @@ import NIOCore
 import NIOEmbedded
 import NIOHTTP1
 import NIOHTTP2
+import SuiteTraits
 import Testing
 
 @testable import FrontEndKit
@@ -10,7 +11,7 @@ import Testing
 @testable import HTTPFrontEnd
 @testable import ServerConfig
 
-@Suite struct FloodBoundsTests {
+@Suite(.shared) struct FloodBoundsTests {
     private func stranger(_ id: UInt64) -> AcceptedConnection {
         AcceptedConnection(EmbeddedChannel(), id: id, listener: .grpc, awaitsAuthentication: true)
     }

@@ -2,6 +2,7 @@
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
+import SuiteTraits
 import Testing
 
 @testable import HTTPFrontEnd
@@ -28,7 +29,7 @@ private final class FullSocket: ChannelOutboundHandler {
     }
 }
 
-@Suite struct LastAnswerTests {
+@Suite(.exclusive) struct LastAnswerTests {
     enum Ending: CaseIterable {
         case respQuit, httpClose, httpKeepAlive
     }

@@ -1,12 +1,13 @@
 // A node reports bad certificates and unsafe listeners at its start. A reload never replaces good files with bad ones.
 import ArgumentParser
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import FrontEndKit
 @testable import ServerConfig
 
-@Suite struct NodeCertificatesTests {
+@Suite(.shared) struct NodeCertificatesTests {
     private let authority: IssuingAuthority
     private let foreign: IssuingAuthority
 

@@ -1,9 +1,10 @@
 // The server must announce its limit of concurrent calls per connection, or clients assume that there is none.
+import SuiteTraits
 import Testing
 
 @testable import GRPCFrontEnd
 
-@Suite struct CallLimitTests {
+@Suite(.exclusive) struct CallLimitTests {
     /// The identifier of this HTTP/2 setting (RFC 9113 §6.5.2).
     private static let maxConcurrentStreams: UInt16 = 3
 

@@ -9,6 +9,7 @@ import Logging
 import NIOPosix
 import Records
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Synchronization
 import TestSupport
@@ -18,7 +19,7 @@ import Testing
 @testable import GRPCFrontEnd
 @testable import ServerConfig
 
-@Suite struct ConsumeStreamTests {
+@Suite(.exclusive) struct ConsumeStreamTests {
     private typealias Client = Strata_V1_LogBroker.Client<LoopbackTransport>
 
     /// The values that a stream delivered, and its error.

@@ -8,6 +8,7 @@ import GRPCNIOTransportHTTP2
 import KeyValue
 import Records
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Synchronization
 import TestSupport
@@ -57,7 +58,7 @@ func withLoopbackClient<Value: Sendable>(
     ) { try await body($0) }
 }
 
-@Suite struct GRPCServiceTests {
+@Suite(.exclusive) struct GRPCServiceTests {
     private typealias Broker = Strata_V1_LogBroker.Client<LoopbackTransport>
 
     @Test func aClientsTraceGoesOn() async throws {

@@ -6,6 +6,7 @@ import GRPCCore
 import GRPCNIOTransportHTTP2
 import GroupService
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Synchronization
 import Testing
@@ -93,7 +94,7 @@ private final class FakeGroups: ConsumerGroupService {
     func topicName(_ id: UInt64) -> String? { id == 7 ? "events" : nil }
 }
 
-@Suite struct GroupsGRPCTests {
+@Suite(.exclusive) struct GroupsGRPCTests {
     private typealias Groups = Strata_V1_ConsumerGroups.Client<LoopbackTransport>
 
     private func withGroups(

@@ -8,12 +8,13 @@ import NIOEmbedded
 import NIOHPACK
 import NIOHTTP2
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
 @testable import GRPCFrontEnd
 
-@Suite struct MessageLimitTests {
+@Suite(.exclusive) struct MessageLimitTests {
     private func expectLimit(_ error: RPCError?) {
         #expect(error?.code == .resourceExhausted, "\(String(describing: error))")
         #expect(error?.message.contains("at most \(GRPCServerSettings.requestBytesMax) are allowed") == true)

@@ -4,6 +4,7 @@ import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Synchronization
 import TestSupport
@@ -12,7 +13,7 @@ import Testing
 @testable import GRPCFrontEnd
 @testable import ServerConfig
 
-@Suite struct ProduceStreamTests {
+@Suite(.exclusive) struct ProduceStreamTests {
     private static func request(_ id: UInt64) -> Strata_V1_ProduceRequest {
         .with {
             $0.topic = id % 10 == 7 ? "missing" : "events"

@@ -3,12 +3,13 @@ import Foundation
 import GRPCCore
 import Records
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
 @testable import GRPCFrontEnd
 
-@Suite struct ReadingStartTests {
+@Suite(.exclusive) struct ReadingStartTests {
     private typealias Client = Strata_V1_LogBroker.Client<LoopbackTransport>
 
     /// Ten batches of three records; the record at offset n has the time 100 + 10 n.

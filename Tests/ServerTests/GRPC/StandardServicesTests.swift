@@ -5,12 +5,13 @@ import Foundation
 import GRPCCore
 import GRPCProtobuf
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
 @testable import GRPCFrontEnd
 
-@Suite struct StandardServicesTests {
+@Suite(.exclusive) struct StandardServicesTests {
     private typealias Question = Grpc_Reflection_V1_ServerReflectionRequest
     private typealias Answer = Grpc_Reflection_V1_ServerReflectionResponse
     private typealias Health = Grpc_Health_V1_Health.Client<LoopbackTransport>

@@ -5,13 +5,14 @@ import KeyValue
 import NIOCore
 import SimulatedIO
 import Storage
+import SuiteTraits
 import Telemetry
 import Testing
 
 @testable import FrontEndKit
 @testable import WebConsole
 
-@Suite struct ConsoleTests {
+@Suite(.shared) struct ConsoleTests {
     @Test func streamsAreBoundedAndStalledReadersAreClosed() {
         let (streams, closed) = (ConsoleStreams(), Telemetry.Counter())
         let opened = (0...ConsoleStreams.streamsMax).compactMap { _ in streams.open { closed.increment() } }

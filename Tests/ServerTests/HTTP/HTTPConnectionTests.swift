@@ -6,6 +6,7 @@ import KeyValue
 import Logging
 import NIOPosix
 import ServiceLifecycle
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -14,7 +15,7 @@ import Testing
 @testable import HTTPFrontEnd
 @testable import ServerConfig
 
-@Suite struct HTTPConnectionTests {
+@Suite(.exclusive) struct HTTPConnectionTests {
     /// Runs a test against a listener of its own.
     private func withServer(
         _ store: FakeStore = FakeStore(), hashes: FakeHashes = FakeHashes(), _ body: (Int) async throws -> Void

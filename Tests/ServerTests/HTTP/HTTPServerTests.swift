@@ -7,6 +7,7 @@ import Logging
 import NIOPosix
 import Raft
 import ServiceLifecycle
+import SuiteTraits
 import Synchronization
 import Telemetry
 import Testing
@@ -15,7 +16,7 @@ import Testing
 @testable import HTTPFrontEnd
 @testable import ServerConfig
 
-@Suite struct HTTPServerTests {
+@Suite(.exclusive) struct HTTPServerTests {
     struct Answer: Equatable {
         var status: Int
         var body: String

@@ -1,10 +1,11 @@
 // The strict JSON reader accepts nothing beyond RFC 8259, and no input makes it trap.
 import Foundation
+import SuiteTraits
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct JSONReaderTests {
+@Suite(.shared) struct JSONReaderTests {
     private func read(_ text: String) throws(JSONFailure) -> JSONValue { try JSONReader.read(Array(text.utf8)) }
 
     @Test func valuesAreAsWritten() throws {

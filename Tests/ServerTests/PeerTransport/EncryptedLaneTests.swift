@@ -8,6 +8,7 @@ import NIOPosix
 import Raft
 import StrataClient
 import StrataProtocol
+import SuiteTraits
 import SwiftASN1
 import TestSupport
 import Testing
@@ -18,7 +19,7 @@ import X509
 @testable import PeerNetworking
 @testable import ServerConfig
 
-@Suite struct EncryptedLaneTests {
+@Suite(.exclusive) struct EncryptedLaneTests {
     private let members = ["a", "b", "c"].map { Member(name: $0, incarnation: $0, address: "\($0):1") }
     private let authorityKey = Certificate.PrivateKey(P256.Signing.PrivateKey())
     private let loop = MultiThreadedEventLoopGroup.singleton.next()

@@ -1,12 +1,13 @@
 // Framing of the snapshot lane: memory grows with the bytes received, never with the announced length.
 import Base
 import NIOCore
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 @testable import PeerNetworking
 
-@Suite struct FrameSourceTests {
+@Suite(.shared) struct FrameSourceTests {
     /// A finite stream that records the largest buffer it was asked to fill.
     private final class Stream {
         private var bytes: ArraySlice<UInt8>

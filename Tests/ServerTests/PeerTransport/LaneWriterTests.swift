@@ -4,13 +4,14 @@ import Cluster
 import Glibc
 import NIOCore
 import NIOPosix
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import PeerNetworking
 
-@Suite struct LaneWriterTests {
+@Suite(.exclusive) struct LaneWriterTests {
     private final class Received: Sendable {
         let bytes = Mutex<[UInt8]>([])
         let frames = Mutex<Int>(0)

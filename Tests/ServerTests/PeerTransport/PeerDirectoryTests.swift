@@ -2,11 +2,12 @@
 import Cluster
 import Foundation
 import StrataProtocol
+import SuiteTraits
 import Testing
 
 @testable import PeerNetworking
 
-@Suite struct PeerDirectoryTests {
+@Suite(.exclusive) struct PeerDirectoryTests {
     private static func member(_ name: String, incarnation: String? = nil, at address: String? = nil) -> Member {
         Member(
             name: name, incarnation: incarnation ?? "inc-\(name)", address: address ?? "127.0.0.1:\(name.utf8.count)")

@@ -2,12 +2,13 @@
 import Cluster
 import NIOCore
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
 @testable import PeerNetworking
 
-@Suite struct PeerFrameTests {
+@Suite(.shared) struct PeerFrameTests {
     private let frames: [[UInt8]] = [[1, 2, 3], [], Array(repeating: 7, count: 1000), [9]]
 
     private var stream: ByteBuffer {
@@ -50,7 +51,7 @@ import Testing
     }
 }
 
-@Suite struct HandshakeTests {
+@Suite(.shared) struct HandshakeTests {
     private func identity(_ change: (inout Strata_V1_PeerIdentity) -> Void = { _ in }) -> Strata_V1_PeerIdentity {
         var identity = Strata_V1_PeerIdentity(
             PeerDirectory(

@@ -2,13 +2,14 @@
 import Cluster
 import Raft
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
 @testable import PeerNetworking
 @testable import ServerConfig
 
-@Suite struct PeerTimingTests {
+@Suite(.shared) struct PeerTimingTests {
     private func identity(_ heartbeat: UInt32, _ election: UInt32) -> Strata_V1_PeerIdentity {
         .with { ($0.heartbeatMilliseconds, $0.electionMilliseconds) = (heartbeat, election) }
     }

@@ -1,6 +1,7 @@
 // What a certificate entitles a peer to, and when the connections of a removed member end. No socket and no clock.
 import Cluster
 import Raft
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
 @testable import PeerNetworking
 @testable import ServerConfig
 
-@Suite struct PeerTrustTests {
+@Suite(.shared) struct PeerTrustTests {
     private let a = Member(name: "a", incarnation: "1", address: "a:1")
     private let b = Member(name: "b", incarnation: "2", address: "b:1")
     private let gone = Member(name: "gone", incarnation: "3", address: "gone:1")

@@ -1,8 +1,9 @@
+import SuiteTraits
 import Testing
 
 @testable import PeerNetworking
 
-@Suite struct RefusedPeersTests {
+@Suite(.shared) struct RefusedPeersTests {
     @Test func aRefusalThatRepeatsIsWrittenMoreAndMoreSeldom() {
         let refused = RefusedPeers()
         let second: UInt64 = 1_000_000_000

@@ -4,6 +4,7 @@ import Base
 import Glibc
 import NIOCore
 import NIOPosix
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -11,7 +12,7 @@ import Testing
 @testable import Cluster
 @testable import PeerNetworking
 
-@Suite struct SnapshotLaneTests {
+@Suite(.exclusive) struct SnapshotLaneTests {
     private final class Log: Sendable {
         let frames = Mutex<[[UInt8]]>([])
         let chunks = Mutex<[Int]>([])

@@ -2,12 +2,13 @@
 import Base
 import Raft
 import SegmentedLog
+import SuiteTraits
 import Testing
 
 @testable import Cluster
 @testable import PeerNetworking
 
-@Suite struct WaitingBatchesTests {
+@Suite(.shared) struct WaitingBatchesTests {
     private static func batch(_ kinds: [(Message.Kind, UInt64)], context: UInt64 = 0) -> [UInt8] {
         var writer = ByteWriter()
         for (kind, group) in kinds {

@@ -1,11 +1,12 @@
 // The parser under seeded random input: commands survive any split into chunks, and garbage never causes a trap.
 import Base
 import NIOCore
+import SuiteTraits
 import Testing
 
 @testable import RESPFrontEnd
 
-@Suite struct RESPParserTests {
+@Suite(.shared) struct RESPParserTests {
     private static func take(_ parser: inout RESPParser, into commands: inout [[[UInt8]]]) throws(RESPProtocolError) {
         while try parser.parse() {
             commands.append((0..<parser.argumentCount).map { parser.argument($0) })
@@ -99,7 +100,7 @@ import Testing
     }
 }
 
-@Suite struct RESPIntegerTests {
+@Suite(.shared) struct RESPIntegerTests {
     @Test(
         arguments: [
             ("0", 0), ("7", 7), ("-1", -1), ("9223372036854775807", .max), ("-9223372036854775808", .min), ("10", 10),
@@ -118,7 +119,7 @@ import Testing
     }
 }
 
-@Suite struct RESPGlobTests {
+@Suite(.shared) struct RESPGlobTests {
     @Test(arguments: [
         ("save", true), ("SAVE", true), ("*", true), ("**", true), ("s*", true), ("*e", true), ("s*v*", true),
         ("s??e", true), ("s[a-c]ve", true), ("s[^b]ve", true), ("s[c-a]ve", true), ("\\save", true), ("[s]ave", true),

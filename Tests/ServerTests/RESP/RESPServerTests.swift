@@ -4,6 +4,7 @@ import Cluster
 import KeyValue
 import NIOCore
 import NIOPosix
+import SuiteTraits
 import Telemetry
 import TestSupport
 import Testing
@@ -12,7 +13,7 @@ import Testing
 @testable import RESPFrontEnd
 @testable import ServerConfig
 
-@Suite struct RESPServerTests {
+@Suite(.exclusive) struct RESPServerTests {
     /// Runs a test against a listener of its own.
     private func withServer(
         _ store: FakeStore = FakeStore(), _ body: (Int, FakeStore) async throws -> Void

@@ -3,6 +3,7 @@ import Cluster
 import Glibc
 import NIOCore
 import NIOPosix
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -10,7 +11,7 @@ import Testing
 @testable import FrontEndKit
 @testable import RESPFrontEnd
 
-@Suite struct AcceptPauseTests {
+@Suite(.exclusive) struct AcceptPauseTests {
     private final class Reports: Sendable {
         let sentences = Mutex<[String]>([])
     }

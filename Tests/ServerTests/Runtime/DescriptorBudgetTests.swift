@@ -1,11 +1,12 @@
 // A node's limit of open files, and the share that it reserves for uses other than partitions.
 import Foundation
 import StrataNode
+import SuiteTraits
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct DescriptorBudgetTests {
+@Suite(.shared) struct DescriptorBudgetTests {
     @Test func aQuarterOfTheDescriptorsIsKeptForOthers() {
         #expect(GroupBudget.partitions(within: 1024) == 384)
         #expect(GroupBudget.partitions(within: 20_000) == 7500)

@@ -1,12 +1,13 @@
 // Only the first fatal error is reported, and the process ends even if its services don't stop.
 import Logging
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import ServerConfig
 @testable import ServerRuntime
 
-@Suite struct FatalSignalTests {
+@Suite(.exclusive) struct FatalSignalTests {
     @Test func theFirstReasonEndsTheProcessWhoeverStillWaits() async {
         let (ends, end) = AsyncStream<String>.makeStream()
         let signal = FatalSignal(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }, patience: 20) {

@@ -1,9 +1,10 @@
 import Base
+import SuiteTraits
 import Testing
 
 @testable import ServerRuntime
 
-@Suite struct MaintenanceWatchTests {
+@Suite(.shared) struct MaintenanceWatchTests {
     /// The host asks on every tick for the node's lifetime. The test's thread has the same stack size as the host's.
     @Test func itMayBeAskedForEver() {
         let answers = WorkerThread.runAll(1, name: "asks") { _ in

@@ -1,8 +1,9 @@
 // Docs/Metrics.md lists exactly the metrics that the code exposes. Document each new metric there.
 import Foundation
+import SuiteTraits
 import Testing
 
-@Suite struct MetricsDocumentTests {
+@Suite(.shared) struct MetricsDocumentTests {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().deletingLastPathComponent()
 

@@ -5,11 +5,12 @@ import FileIO
 import Foundation
 import Raft
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct NodeIdentityTests {
+@Suite(.shared) struct NodeIdentityTests {
     private static let path = "data/node/node.json"
     private static let founders = (1...3).map {
         Member(name: "node\($0)", incarnation: "incarnation-\($0)", address: "node\($0):1")

@@ -3,6 +3,7 @@
 import Cluster
 import Foundation
 import Logging
+import SuiteTraits
 import Synchronization
 import Testing
 
@@ -16,7 +17,7 @@ final class LoggedLines: Sendable {
     func add(_ line: String) { lines.withLock { $0.append(line) } }
 }
 
-@Suite struct NodeLogTests {
+@Suite(.shared) struct NodeLogTests {
     private func logger(_ lines: LoggedLines, _ level: LogLevelControl) -> Logger {
         Logger(label: "test") { NodeLogHandler(label: $0, format: .json, control: level) { lines.add($0) } }
     }

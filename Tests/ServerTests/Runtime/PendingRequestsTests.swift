@@ -1,12 +1,13 @@
 // Each request is resolved once: by its answer or by its deadline.
 import Cluster
 import NIOPosix
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import FrontEndKit
 
-@Suite struct PendingRequestsTests {
+@Suite(.exclusive) struct PendingRequestsTests {
     private let pending = PendingRequests(group: MultiThreadedEventLoopGroup.singleton)
 
     @Test func theAnswerComesThrough() async throws {

@@ -1,11 +1,12 @@
 // Admission of produced batches: it is bounded, keeps their order, and refuses an excess at once.
 import Cluster
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Broker
 
-@Suite struct ProduceBudgetTests {
+@Suite(.shared) struct ProduceBudgetTests {
     private final class Seen: Sendable {
         let begun = Mutex<[Int]>([])
         let refused = Mutex<[Int]>([])

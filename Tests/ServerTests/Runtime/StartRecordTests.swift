@@ -3,11 +3,12 @@ import Cluster
 import FileIO
 import Raft
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import ServerConfig
 
-@Suite struct StartRecordTests {
+@Suite(.shared) struct StartRecordTests {
     private static let path = "data/node/starts.json"
 
     private func disk() throws -> SimulatedFileSystem {

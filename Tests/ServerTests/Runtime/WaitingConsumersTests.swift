@@ -9,6 +9,7 @@ import Raft
 import SimulatedIO
 import Storage
 import StrataNode
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -17,7 +18,7 @@ import Testing
 @testable import ServerConfig
 @testable import ServerRuntime
 
-@Suite struct WaitingConsumersTests {
+@Suite(.exclusive) struct WaitingConsumersTests {
     /// A disk that blocks the creation of the store's tables until the test releases it.
     private final class HeldTables: FileSystem {
         private let base = SimulatedFileSystem(seed: 1)

@@ -2,6 +2,7 @@
 import AccessControl
 import Foundation
 import HTTPTypes
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -51,7 +52,7 @@ extension Authenticator {
     }
 }
 
-@Suite struct AuthenticatorTests {
+@Suite(.exclusive) struct AuthenticatorTests {
     private let origin = RequestOrigin(listener: .http, host: "a")
 
     @Test func aRightPasswordIsHashedOnceAndEachWrongOneAgain() async throws {

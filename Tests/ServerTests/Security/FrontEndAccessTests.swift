@@ -4,6 +4,7 @@ import Foundation
 import GRPCCore
 import NIOPosix
 import StrataProtocol
+import SuiteTraits
 import SwiftProtobuf
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
 @testable import GRPCFrontEnd
 @testable import RESPFrontEnd
 
-@Suite struct FrontEndAccessTests {
+@Suite(.exclusive) struct FrontEndAccessTests {
     @Test func everyMethodHasARule() throws {
         let rules = GRPCRules()
         for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: ProtocolDescriptors.fileSet).file {

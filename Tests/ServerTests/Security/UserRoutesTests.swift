@@ -4,6 +4,7 @@ import Foundation
 import Logging
 import NIOPosix
 import ServiceLifecycle
+import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
@@ -12,7 +13,7 @@ import Testing
 @testable import HTTPFrontEnd
 @testable import ServerConfig
 
-@Suite struct UserRoutesTests {
+@Suite(.exclusive) struct UserRoutesTests {
     private final class Users: AccessService {
         private let table = Mutex(AccessTable())
 

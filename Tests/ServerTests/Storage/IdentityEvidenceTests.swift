@@ -3,13 +3,14 @@
 import ArgumentParser
 import Foundation
 import PosixIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import ServerCommands
 @testable import ServerConfig
 
-@Suite struct IdentityEvidenceTests {
+@Suite(.shared) struct IdentityEvidenceTests {
     private let folder: TemporaryFolder
     private let disk = PosixFileSystem()
     private var identityPath: String { folder.path + "/node/node.json" }

@@ -8,13 +8,14 @@ import PosixIO
 import Raft
 import SegmentedLog
 import StrataNode
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import ServerCommands
 @testable import ServerConfig
 
-@Suite struct MemberListEvidenceTests {
+@Suite(.shared) struct MemberListEvidenceTests {
     private let folder: TemporaryFolder
     private let disk = PosixFileSystem()
     private var members: MembershipFile {

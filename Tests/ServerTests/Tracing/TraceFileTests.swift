@@ -1,5 +1,6 @@
 // Parsing of `traceparent` headers, and the trace file: OTLP JSON, one object per line.
 import Foundation
+import SuiteTraits
 import Testing
 import Tracing
 
@@ -29,7 +30,7 @@ let exampleTrace = "4bf92f3577b34da6a3ce929d0e0e4736"
 let exampleSpan = "00f067aa0ba902b7"
 let exampleTraceparent = "00-\(exampleTrace)-\(exampleSpan)-01"
 
-@Suite struct TraceFileTests {
+@Suite(.exclusive) struct TraceFileTests {
     @Test func aTraceparentIsRead() throws {
         let context = try #require(TraceContext(header: exampleTraceparent))
         #expect((context.trace, context.span) == (exampleTrace, exampleSpan) && context.isSampled)

@@ -6,12 +6,13 @@ import Glibc
 import Memory
 import PosixIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 import UringIO
 
 @testable import Storage
 
-@Suite struct DifferentialTests {
+@Suite(.shared) struct DifferentialTests {
     private enum Backend: String, CaseIterable { case simulated, posix, uring }
 
     /// One way to set a store up.

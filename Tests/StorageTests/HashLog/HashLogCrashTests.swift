@@ -3,11 +3,12 @@
 import Base
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct HashLogCrashTests {
+@Suite(.shared) struct HashLogCrashTests {
     private static let folder = "data/kv"
 
     /// Batch `index` of the one history that all of these tests use.

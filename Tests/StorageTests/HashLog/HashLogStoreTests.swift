@@ -4,12 +4,13 @@ import Base
 import FileIO
 import Memory
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite struct HashLogStoreTests {
+@Suite(.shared) struct HashLogStoreTests {
     static let folder = "data/kv"
 
     static func options(_ change: (inout HashLogOptions) -> Void = { _ in }) -> HashLogOptions {

@@ -4,11 +4,12 @@ import FileIO
 import Memory
 import SegmentedLog
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct InspectionTests {
+@Suite(.shared) struct InspectionTests {
     private static func options() -> StandaloneOptions {
         var options = StandaloneOptions()
         options.store.lsm.allocator = .system

@@ -1,12 +1,13 @@
 // The stand-alone stores of each release open whole, and the offline tools understand them.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite struct KeptStoreTests {
+@Suite(.shared) struct KeptStoreTests {
     @Test(arguments: try KeptStore.all, RealDisk.granted)
     func opensWholeOnARealDisk(kept: KeptStore, backend: RealDisk) throws {
         let folder = TemporaryFolder.make()

@@ -1,11 +1,12 @@
 // Interrupts the migration of a `wal` folder at every step. The next attempt must find all of the store's content.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct MigrationTests {
+@Suite(.shared) struct MigrationTests {
     /// Returns false if opening failed.
     private func attempt(_ kept: KeptStore, _ system: SimulatedFileSystem) -> Bool {
         (try? kept.open(system))?.close() != nil

@@ -2,11 +2,12 @@
 // records is refused, and the folder stays as it is.
 import FileIO
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct WALDamageTests {
+@Suite(.shared) struct WALDamageTests {
     private static let synced = KeptStore(release: KeptStore.walRelease, history: .lsm)
     private static let unsynced = KeptStore(release: KeptStore.walRelease, history: .unsynced)
 

@@ -5,12 +5,13 @@ import Base
 import FileIO
 import Glibc
 import KilledWriter
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite struct KillTests {
+@Suite(.shared) struct KillTests {
     /// STRATA_KILL_ROUNDS sets another number.
     private static let rounds = getenv("STRATA_KILL_ROUNDS").flatMap { Int(String(cString: $0)) } ?? 100
     /// The number of kills before the test starts a new store with other options.

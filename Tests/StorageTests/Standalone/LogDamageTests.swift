@@ -3,11 +3,12 @@
 import FileIO
 import Memory
 import SimulatedIO
+import SuiteTraits
 import Testing
 
 @testable import Storage
 
-@Suite struct LogDamageTests {
+@Suite(.shared) struct LogDamageTests {
     private static func options() -> StandaloneOptions {
         var options = StandaloneOptions()
         options.store.lsm.allocator = .system

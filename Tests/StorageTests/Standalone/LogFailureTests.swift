@@ -3,12 +3,13 @@
 import FileIO
 import Memory
 import SimulatedIO
+import SuiteTraits
 import Synchronization
 import Testing
 
 @testable import Storage
 
-@Suite struct LogFailureTests {
+@Suite(.shared) struct LogFailureTests {
     private static let folder = "data"
 
     #if DEBUG

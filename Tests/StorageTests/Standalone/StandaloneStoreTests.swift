@@ -4,12 +4,13 @@ import Base
 import FileIO
 import Memory
 import SimulatedIO
+import SuiteTraits
 import TestSupport
 import Testing
 
 @testable import Storage
 
-@Suite struct StandaloneStoreTests {
+@Suite(.shared) struct StandaloneStoreTests {
     private static let folder = "data"
 
     private static func options(_ engine: StorageEngineKind) -> StandaloneOptions {
