@@ -20,9 +20,9 @@ package struct DeclaredCommand: Decodable, Sendable {
     }
 
     private let commandName: String
-    private let defaultSubcommand: String?
+    private var defaultSubcommand: String?
     private let arguments: [Argument]?
-    private let subcommands: [DeclaredCommand]?
+    private var subcommands: [DeclaredCommand]?
 
     /// Reads the declarations, which takes some milliseconds.
     package init(_ command: any ParsableCommand.Type) {
@@ -31,6 +31,18 @@ package struct DeclaredCommand: Decodable, Sendable {
         } catch {
             // The text depends on the program alone, not on its input, and its format has a version that stays.
             preconditionFailure("ArgumentParser describes \(command) in an unknown form: \(error)")
+        }
+        nameDefaults(as: command)
+    }
+
+    /// The description names a default subcommand only if that one states its name.
+    private mutating func nameDefaults(as command: any ParsableCommand.Type) {
+        defaultSubcommand = command.configuration.defaultSubcommand?._commandName
+        for subcommand in command.configuration.subcommands {
+            guard let index = subcommands?.firstIndex(where: { $0.commandName == subcommand._commandName }) else {
+                continue
+            }
+            subcommands?[index].nameDefaults(as: subcommand)
         }
     }
 
