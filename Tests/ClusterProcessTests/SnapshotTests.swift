@@ -20,10 +20,13 @@ extension ProcessTests {
             let away = try #require(cluster.nodes.first { $0 !== leader })
             try leader.put("before", "it")
             try away.kill()
+            try leader.put("missed", "it")
+            let lastSeen = try leader.metric("strata_raft_last_index{group=\"keyvalue\"}")
             let value = String(repeating: "v", count: 16 * 1024)
             for number in 0..<30 { try leader.put("k\(number)", "\(number)\(value)") }
-            try eventually("the leader's log begins later") {
-                try leader.metric("strata_raft_first_index{group=\"keyvalue\"}") > 2
+            // While the node still counts as alive, the leader trims only what that node has.
+            try eventually("the leader's log lacks the next entry that the node needs") {
+                try leader.metric("strata_raft_first_index{group=\"keyvalue\"}") > lastSeen + 1
             }
             try away.start()
             try eventually("the node has installed a snapshot") {

@@ -120,12 +120,13 @@ def check_snapshot(part, transport):
         *staying, away = cluster.nodes
         revoked = cluster.add_user("ada", ["read:key:*"])
         away.kill()
+        last_seen = max(metric(node, 'strata_raft_last_index{group="keyvalue"}') for node in staying)
         staying[0].must("DELETE", "/users/ada")
         values = {f"k{number}": f"{number:04}" * 16384 for number in range(32)}
         for key, value in values.items():
             staying[0].must("POST", "/set", {"key": key, "value": value})
         for node in staying:
-            wait("a shorter log", lambda: metric(node, 'strata_raft_first_index{group="keyvalue"}') > 10)
+            wait("a shorter log", lambda: metric(node, 'strata_raft_first_index{group="keyvalue"}') > last_seen + 1)
         away.start()
         status = wait("an answer", lambda: {away.call("GET", "/whoami", token=revoked).status} - {0, 503})
         part.check(f"{transport}: a node that was away never accepts a removed user", status == {401}, status)
