@@ -201,6 +201,9 @@ public nonisolated struct Strata_V1_DescribeNodeRequest: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  /// Also name the voters of each group. The answer then waits for the thread that runs the groups.
+  public var withVoters: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -217,6 +220,11 @@ public nonisolated struct Strata_V1_GroupPosition: Sendable {
   public var committed: UInt64 = 0
 
   public var last: UInt64 = 0
+
+  /// Raft ids, if they were asked for. While the voters change, the group also needs a majority of the outgoing ones.
+  public var voters: [UInt64] = []
+
+  public var outgoingVoters: [UInt64] = []
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -655,18 +663,29 @@ nonisolated extension Strata_V1_BalanceReplicasResponse: SwiftProtobuf.Message, 
 
 nonisolated extension Strata_V1_DescribeNodeRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DescribeNodeRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}with_voters\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBoolField(value: &self.withVoters) }()
+      default: break
+      }
+    }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.withVoters != false {
+      try visitor.visitSingularBoolField(value: self.withVoters, fieldNumber: 1)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Strata_V1_DescribeNodeRequest, rhs: Strata_V1_DescribeNodeRequest) -> Bool {
+    if lhs.withVoters != rhs.withVoters {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -674,7 +693,7 @@ nonisolated extension Strata_V1_DescribeNodeRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Strata_V1_GroupPosition: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GroupPosition"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}committed\0\u{1}last\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}committed\0\u{1}last\0\u{1}voters\0\u{3}outgoing_voters\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -685,6 +704,8 @@ nonisolated extension Strata_V1_GroupPosition: SwiftProtobuf.Message, SwiftProto
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.group) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.committed) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.last) }()
+      case 4: try { try decoder.decodeRepeatedUInt64Field(value: &self.voters) }()
+      case 5: try { try decoder.decodeRepeatedUInt64Field(value: &self.outgoingVoters) }()
       default: break
       }
     }
@@ -700,6 +721,12 @@ nonisolated extension Strata_V1_GroupPosition: SwiftProtobuf.Message, SwiftProto
     if self.last != 0 {
       try visitor.visitSingularUInt64Field(value: self.last, fieldNumber: 3)
     }
+    if !self.voters.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.voters, fieldNumber: 4)
+    }
+    if !self.outgoingVoters.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.outgoingVoters, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -707,6 +734,8 @@ nonisolated extension Strata_V1_GroupPosition: SwiftProtobuf.Message, SwiftProto
     if lhs.group != rhs.group {return false}
     if lhs.committed != rhs.committed {return false}
     if lhs.last != rhs.last {return false}
+    if lhs.voters != rhs.voters {return false}
+    if lhs.outgoingVoters != rhs.outgoingVoters {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -605,6 +605,7 @@ public nonisolated struct Strata_V1_PartitionMetadata: Sendable {
 
   public var replicas: [String] = []
 
+  /// These two are of the answering node's replica, and 0 if it has none in service. Prefer `offsets`.
   public var logStartOffset: UInt64 = 0
 
   public var highWatermark: UInt64 = 0
@@ -612,11 +613,38 @@ public nonisolated struct Strata_V1_PartitionMetadata: Sendable {
   /// Why the node that answers can't serve its replica; empty when it can.
   public var problem: String = String()
 
+  /// Present only if the answering node leads the partition. Absent means unknown, not empty: ask `leader`.
+  public var offsets: Strata_V1_OffsetRange {
+    get {_offsets ?? Strata_V1_OffsetRange()}
+    set {_offsets = newValue}
+  }
+  /// Returns true if `offsets` has been explicitly set.
+  public var hasOffsets: Bool {self._offsets != nil}
+  /// Clears the value of `offsets`. Subsequent reads from it will return its default value.
+  public mutating func clearOffsets() {self._offsets = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _leader: Strata_V1_NodeEndpoint? = nil
+  fileprivate var _offsets: Strata_V1_OffsetRange? = nil
+}
+
+/// The offsets that can be read.
+public nonisolated struct Strata_V1_OffsetRange: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var start: UInt64 = 0
+
+  /// The first offset that is not committed.
+  public var end: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Strata_V1_TopicSetting: Sendable {
@@ -1372,7 +1400,7 @@ nonisolated extension Strata_V1_FetchMetadataRequest: SwiftProtobuf.Message, Swi
 
 nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PartitionMetadata"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{1}leader\0\u{1}term\0\u{1}replicas\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{1}problem\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}partition\0\u{1}leader\0\u{1}term\0\u{1}replicas\0\u{3}log_start_offset\0\u{3}high_watermark\0\u{1}problem\0\u{1}offsets\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1387,6 +1415,7 @@ nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftP
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.logStartOffset) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.highWatermark) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.problem) }()
+      case 8: try { try decoder.decodeSingularMessageField(value: &self._offsets) }()
       default: break
       }
     }
@@ -1418,6 +1447,9 @@ nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftP
     if !self.problem.isEmpty {
       try visitor.visitSingularStringField(value: self.problem, fieldNumber: 7)
     }
+    try { if let v = self._offsets {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1429,6 +1461,42 @@ nonisolated extension Strata_V1_PartitionMetadata: SwiftProtobuf.Message, SwiftP
     if lhs.logStartOffset != rhs.logStartOffset {return false}
     if lhs.highWatermark != rhs.highWatermark {return false}
     if lhs.problem != rhs.problem {return false}
+    if lhs._offsets != rhs._offsets {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Strata_V1_OffsetRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".OffsetRange"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}start\0\u{1}end\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.start) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.end) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.start != 0 {
+      try visitor.visitSingularUInt64Field(value: self.start, fieldNumber: 1)
+    }
+    if self.end != 0 {
+      try visitor.visitSingularUInt64Field(value: self.end, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Strata_V1_OffsetRange, rhs: Strata_V1_OffsetRange) -> Bool {
+    if lhs.start != rhs.start {return false}
+    if lhs.end != rhs.end {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
