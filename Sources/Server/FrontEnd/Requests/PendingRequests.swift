@@ -128,6 +128,10 @@ package final class PendingRequests: Sendable {
     }
 
     /// Runs `start`, which must hand its callback to the engine, and waits for the answer or the deadline.
+    ///
+    /// Other modules can't specialise this function, so it comes specialised for writes and reads of keys.
+    @specialized(where Value == UInt64)
+    @specialized(where Value == [UInt8]?)
     package func run<Value: Sendable>(
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds,
         start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
