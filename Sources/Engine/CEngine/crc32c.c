@@ -1,5 +1,5 @@
-// CRC-32C: three interleaved streams of the SSE 4.2 instruction, joined by a table of zero-shifts; a slicing-by-8 table
-// where the instruction is missing. Both give the same answer for every input and every split of it.
+// CRC-32C: three interleaved streams of the instruction of SSE 4.2 or ARMv8, joined by a table of zero-shifts; a
+// slicing-by-8 table where the instruction is missing. Both give the same answer for every input and every split.
 #include "CEngine.h"
 #include <string.h>
 
@@ -68,6 +68,30 @@ uint32_t strata_crc32c_combine(uint32_t first, uint32_t second, uint64_t second_
 }
 
 #if defined(__x86_64__)
+#define HARDWARE __attribute__((target("sse4.2")))
+#define HAS_HARDWARE __builtin_cpu_supports("sse4.2")
+#define CRC_WORD __builtin_ia32_crc32di
+#define CRC_BYTE __builtin_ia32_crc32qi
+#elif defined(__aarch64__)
+// The instructions are optional in ARMv8.0, so the kernel is asked.
+#include <sys/auxv.h>
+static int has_instructions;
+__attribute__((constructor)) static void find_instructions(void) {
+    has_instructions = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+}
+#define HAS_HARDWARE has_instructions
+#if defined(__clang__)
+#define HARDWARE __attribute__((target("crc")))
+#define CRC_WORD __builtin_arm_crc32cd
+#define CRC_BYTE __builtin_arm_crc32cb
+#else
+#define HARDWARE __attribute__((target("+crc")))
+#define CRC_WORD __builtin_aarch64_crc32cx
+#define CRC_BYTE __builtin_aarch64_crc32cb
+#endif
+#endif
+
+#if defined(HARDWARE)
 // Bytes of one of the three streams in a round.
 #define LANE 1024
 
@@ -96,30 +120,30 @@ static inline uint64_t load(const uint8_t *p) {
     return word;
 }
 
-__attribute__((target("sse4.2"))) static uint32_t hardware(uint32_t crc, const uint8_t *next, size_t count) {
+HARDWARE static uint32_t hardware(uint32_t crc, const uint8_t *next, size_t count) {
     uint64_t a = crc ^ 0xffffffffu;
     while (count >= 3 * LANE) {
         uint64_t b = 0, c = 0;
         for (size_t i = 0; i < LANE; i += 8) {
-            a = __builtin_ia32_crc32di(a, load(next + i));
-            b = __builtin_ia32_crc32di(b, load(next + LANE + i));
-            c = __builtin_ia32_crc32di(c, load(next + 2 * LANE + i));
+            a = CRC_WORD(a, load(next + i));
+            b = CRC_WORD(b, load(next + LANE + i));
+            c = CRC_WORD(c, load(next + 2 * LANE + i));
         }
         a = shift(shift_two, (uint32_t)a) ^ shift(shift_one, (uint32_t)b) ^ (uint32_t)c;
         next += 3 * LANE;
         count -= 3 * LANE;
     }
     while (count >= 8) {
-        a = __builtin_ia32_crc32di(a, load(next));
+        a = CRC_WORD(a, load(next));
         next += 8;
         count -= 8;
     }
-    while (count--) a = __builtin_ia32_crc32qi((uint32_t)a, *next++);
+    while (count--) a = CRC_BYTE((uint32_t)a, *next++);
     return (uint32_t)a ^ 0xffffffffu;
 }
 
 uint32_t strata_crc32c(uint32_t crc, const void *bytes, size_t count) {
-    if (__builtin_cpu_supports("sse4.2")) return hardware(crc, bytes, count);
+    if (HAS_HARDWARE) return hardware(crc, bytes, count);
     return strata_crc32c_software(crc, bytes, count);
 }
 #else
