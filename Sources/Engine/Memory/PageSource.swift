@@ -78,7 +78,7 @@ public struct PageSource: Sendable, Hashable {
     }
 
     static func mappedBytes(_ bytes: Int) -> Int {
-        let unit = bytes >= hugePageBytes ? hugePageBytes : alignment
+        let unit = bytes >= hugePageBytes ? hugePageBytes : Int(getpagesize())
         return (bytes + unit - 1) / unit * unit
     }
 
@@ -88,7 +88,7 @@ public struct PageSource: Sendable, Hashable {
             nil, bytes + slack, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0)
         guard let mapped, mapped != MAP_FAILED else { return nil }
         guard slack > 0 else { return mapped }
-        // The kernel aligns to 4 KiB only: cut the ends off so that the rest starts on a huge page.
+        // The kernel aligns to a small page only: cut the ends off so that the rest starts on a huge page.
         let before = (hugePageBytes - Int(bitPattern: mapped) % hugePageBytes) % hugePageBytes
         let start = mapped + before
         if before > 0 { munmap(mapped, before) }

@@ -14,24 +14,27 @@ final class PosixMapping: FileMapping, @unchecked Sendable {
     private let file: PosixFile
     private let position: off_t
     private let isFilledSoon: Bool
+    /// Mapped bytes before `base`. A mapping begins at a page, which may be larger than a block: 16 or 64 KiB on arm64.
+    private let lead: Int
 
     init(
-        _ file: PosixFile, at position: off_t, count: Int, isFilledSoon: Bool
+        _ file: PosixFile, at position: off_t, count: Int, isFilledSoon: Bool, pageBytes: Int = Int(getpagesize())
     ) throws(FileIOError) {
-        precondition(count > 0 && position % off_t(FileCaching.alignmentBytes) == 0, "a mapping begins at a page")
-        let mapped = mmap(nil, count, PROT_READ | PROT_WRITE, MAP_SHARED, file.descriptor, position)
+        precondition(count > 0 && position % off_t(FileCaching.alignmentBytes) == 0, "a mapping begins at a block")
+        lead = position % pageBytes
+        let mapped = mmap(nil, lead + count, PROT_READ | PROT_WRITE, MAP_SHARED, file.descriptor, position - lead)
         guard let mapped, mapped != MAP_FAILED else {
             throw FileIOError(operation: .map, path: file.path, errno: errno)
         }
-        base = mapped
+        base = mapped + lead
         self.count = count
         (self.file, self.position, self.isFilledSoon) = (file, position, isFilledSoon)
         // Only a matter of speed: without it each page is brought in by the first store to it.
-        if isFilledSoon { madvise(base, count, populateForWriting) }
+        if isFilledSoon { madvise(mapped, lead + count, populateForWriting) }
     }
 
     deinit {
-        munmap(base, count)
+        munmap(base - lead, lead + count)
         // Start writeback now; otherwise the file's final sync would wait for all of its pages.
         if isFilledSoon { _ = Self.syncRange?(file.descriptor, position, off_t(count), Self.beginWriting) }
     }
