@@ -4,7 +4,8 @@ import FileIO
 import SuiteTraits
 import TestSupport
 import Testing
-import UringIO
+
+@testable import UringIO
 
 @Suite(.shared) struct UringProbeTests {
     /// Writes each of the bytes by an operation of its own, in one batch. Returns the backend's counters.
@@ -37,6 +38,15 @@ import UringIO
         case .unavailable:
             #expect(statistics.submitted == 0 && statistics.fallbacks == 1)
         }
+    }
+
+    @Test func aRingWithoutANeededOperationIsNotAvailable() {
+        let expected =
+            switch UringProbe.run() {
+            case .available: UringProbe.unavailable("the kernel does not offer FUTURE (Linux 5.6 or later is needed)")
+            case let refused: refused
+            }
+        #expect(UringProbe.run(needing: UringProbe.operations + [("FUTURE", 250)]) == expected)
     }
 
     @Test func aSmallBatchUsesSystemCalls() throws {

@@ -1,5 +1,6 @@
-// Checks whether the running kernel offers io_uring, by setting up a small ring and sending one request through it.
-// It does no file I/O and leaves nothing behind; it must never claim a feature that the kernel did not grant.
+// Checks whether the running kernel offers io_uring, with the operations that the backend uses. It sets up a small ring
+// and sends one request through it. It does no file I/O and leaves nothing behind; it must never claim a feature that
+// the kernel did not grant.
 import CLiburing
 
 /// The running kernel's support for io_uring.
@@ -28,8 +29,25 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
         ("CQE_SKIP", IORING_FEAT_CQE_SKIP), ("LINKED_FILE", IORING_FEAT_LINKED_FILE),
     ]
 
+    /// The operations that `UringRequest` submits. Linux has had READ and WRITE since 5.6.
+    static let operations: [(name: String, code: UInt32)] = [
+        ("READ", IORING_OP_READ.rawValue), ("WRITE", IORING_OP_WRITE.rawValue), ("WRITEV", IORING_OP_WRITEV.rawValue),
+        ("FSYNC", IORING_OP_FSYNC.rawValue),
+    ]
+
+    /// Names the operations that a ring does not offer. A kernel before 5.6 can't be asked, so it offers none.
+    static func missing(
+        _ operations: [(name: String, code: UInt32)], in ring: UnsafeMutablePointer<io_uring>
+    ) -> [String] {
+        guard let offered = io_uring_get_probe_ring(ring) else { return operations.map(\.name) }
+        defer { io_uring_free_probe(offered) }
+        return operations.filter { io_uring_opcode_supported(offered, Int32($0.code)) == 0 }.map(\.name)
+    }
+
     /// Probes now. Call it on a thread that may block.
-    public static func run() -> UringProbe {
+    public static func run() -> UringProbe { run(needing: operations) }
+
+    static func run(needing operations: [(name: String, code: UInt32)]) -> UringProbe {
         var refusal: Int32 = 0
         for flags in attempts {
             var ring = io_uring()
@@ -39,6 +57,10 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
             if result == 0 {
                 defer { io_uring_queue_exit(&ring) }
                 if let failure = roundTrip(&ring) { return .unavailable(failure) }
+                let lacking = missing(operations, in: &ring)
+                guard lacking.isEmpty else {
+                    return .unavailable("the kernel does not offer \(joined(lacking)) (Linux 5.6 or later is needed)")
+                }
                 let features = featureNames.filter { parameters.features & $0.flag != 0 }
                 return .available(flags: flags.map(\.name), features: features.map(\.name))
             }
@@ -64,7 +86,7 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
 
     private static func reason(_ code: Int32) -> String {
         switch code {
-        case ENOSYS: "the kernel has no io_uring (Linux 5.1 or later is needed)"
+        case ENOSYS: "the kernel has no io_uring (Linux 5.6 or later is needed)"
         case EPERM, EACCES: "io_uring is forbidden here (sysctl kernel.io_uring_disabled, or a seccomp filter)"
         case ENOMEM: "the limit on locked memory is too low for a ring (ulimit -l)"
         default: "io_uring_setup failed with errno \(code)"

@@ -32,6 +32,10 @@ final class UringRing {
             var parameters = io_uring_params()
             parameters.flags = attempt.reduce(0) { $0 | $1.flag }
             refusal = -io_uring_queue_init_params(UInt32(Self.entries), ring, &parameters)
+            if refusal == 0, !UringProbe.missing(UringProbe.operations, in: ring).isEmpty {
+                io_uring_queue_exit(ring)
+                refusal = ENOSYS
+            }
             if refusal == 0 {
                 flags = attempt.map(\.name)
                 answers = .allocate(capacity: Self.answersMax)
