@@ -93,8 +93,8 @@ extension Group {
     }
 
     /// The best successor among the voters that stay in the group.
-    func successor(for target: GroupTarget) -> NodeID? {
-        core.successor { target.version == 0 || target.voters.contains($0) }
+    func successor(for target: GroupTarget, where isWelcome: (NodeID) -> Bool = { _ in true }) -> NodeID? {
+        core.successor { (target.version == 0 || target.voters.contains($0)) && isWelcome($0) }
     }
 
     // MARK: handing over

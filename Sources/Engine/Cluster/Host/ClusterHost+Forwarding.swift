@@ -2,8 +2,10 @@
 import Raft
 
 extension ClusterHost {
-    /// Ticks to wait for answers from a replaced leader that is still alive.
+    /// Ticks to wait for answers from a replaced leader that has fallen silent but is not lost yet.
     private static var replacedGraceTicks: UInt64 { 2 }
+    /// Ticks in which the answers that reached this node during a long pause are read from their sockets.
+    private static var unreadAnswersTicks: UInt64 { 5 }
 
     /// A proposal of this node or of its clients.
     func accept(_ proposal: Proposal, for id: GroupID) {
@@ -44,11 +46,15 @@ extension ClusterHost {
             proposal.answer(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
             return true
         }
+        guard !membership.hasDeparted else {
+            proposal.answer(.failure(.unavailable("this node was removed from the cluster; ask another one")))
+            return true
+        }
         // On a new node or connection, the leader's messages may arrive before this node can send to it. A proposal
         // sent then would be lost.
-        guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader) else {
-            return false
-        }
+        guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader),
+            !peers.isInDoubt(leader, now: now)
+        else { return false }
         let request = forwarded.add(proposal, of: group.id, to: leader)
         outbox.add(
             ForwardedProposal(
@@ -113,14 +119,35 @@ extension ClusterHost {
         }
     }
 
+    /// Answers "unknown" to the proposals that were forwarded on a connection that has ended.
+    func giveUpForwarded(to peer: NodeID) {
+        let (why, newest) = ("the leader was lost before it answered", now + settings.requestTimeout)
+        guard peers.isInDoubt(peer, now: now) else {
+            return giveUp(forwarded.drain { $0.leader == peer }, because: why)
+        }
+        // Answers come on another connection. After a pause, the news of this one's end may overtake them.
+        after(Self.unreadAnswersTicks * settings.tickInterval) { [unowned self] in
+            giveUp(forwarded.drain { $0.leader == peer && $0.proposal.deadline <= newest }, because: why)
+        }
+    }
+
+    /// Whether to stop waiting for the answers of a leader that was replaced at `time`.
+    ///
+    /// A leader that has handed over answers once its successor has committed and its own disk has written. The wait
+    /// ends with the loss time, because later writes queue behind it, and a leader may have resigned over a stuck disk.
+    private func isOverdue(_ leader: NodeID, replacedAt time: UInt64) -> Bool {
+        let (waited, unread) = (now - time, Self.unreadAnswersTicks * settings.tickInterval)
+        if peers.isInDoubt(leader, now: now), now - stalls.pauseEnd < unread { return false }
+        guard let contact = peers.lastContact(of: leader) else { return true }
+        let isAlive = contact >= time || isPunctual(leader)
+        return waited >= (isAlive ? lossTime : Self.replacedGraceTicks * settings.tickInterval)
+    }
+
     /// Answers "unknown" to forwarded proposals that timed out or whose leader was replaced. The second case spares the
     /// client the full timeout. A leader that is merely silent may still answer.
     func expireForwarded() {
         guard !forwarded.isEmpty else { return }
-        let replaced = forwarded.drainReplaced(
-            now: now,
-            grace: { peers.lastContact(of: $0) == nil ? 0 : Self.replacedGraceTicks * settings.tickInterval },
-            leaderOf: { group($0)?.core.leader })
+        let replaced = forwarded.drainReplaced(now: now, isOverdue: isOverdue) { group($0)?.core.leader }
         giveUp(replaced, because: "the leader was replaced before it answered")
         giveUp(forwarded.drain { $0.proposal.deadline <= now }, because: "the leader did not answer in time")
     }

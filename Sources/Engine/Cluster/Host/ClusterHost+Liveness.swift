@@ -7,6 +7,10 @@ extension ClusterHost {
     /// leases become invalid.
     static let ticksPerTurnMax: UInt64 = 2
 
+    /// After a pause of this many ticks, writes are forwarded only to peers that have answered an echo since. A leader
+    /// that stops waits out shorter pauses of its followers.
+    static let longPauseTicks: UInt64 = 5
+
     /// Ticks between heartbeats of a node whose groups all sleep. With the default loss time, three heartbeats fit into
     /// the time after which peers consider it lost.
     static let idleHeartbeatTicks = 7
@@ -37,6 +41,24 @@ extension ClusterHost {
         for group in groups { group.pause() }
         peers.excuseAll(now: now)
         for peer in peers.known { roundTrips.voidAnswers(of: peer, now: now) }
+        guard now - nextTick >= Self.longPauseTicks * settings.tickInterval else { return }
+        // A leader may have stopped meanwhile, and the news may still be in a socket.
+        peers.doubtAll(now: now, for: lossTime)
+        for peer in peers.known { sendEcho(to: peer) }
+    }
+
+    /// The loss time in force, in nanoseconds.
+    var lossTime: UInt64 { UInt64(roundTrips.pace.lossTicks) * settings.tickInterval }
+
+    /// Whether a peer has missed none of its node heartbeats.
+    func isPunctual(_ peer: NodeID) -> Bool {
+        let limit = UInt64(Self.idleHeartbeatTicks + 1) * settings.tickInterval
+        return peers.lastContact(of: peer).map { now - $0 < limit } ?? false
+    }
+
+    func sendEcho(to peer: NodeID, isFarewell: Bool = false) {
+        let echo = Echo(time: now, isAnswer: false, lacksRoom: context.isDiskLow, isFarewell: isFarewell)
+        outbox.add(echo, from: member.id, to: peer)
     }
 
     /// Once a tick: sends the node's heartbeat if it is due, and tells the groups of nodes that went silent.
@@ -56,8 +78,7 @@ extension ClusterHost {
             watchQuorum()
         }
         // Use 1.5 times the loss time, to let the timers of awake groups decide first.
-        let limit = UInt64(roundTrips.pace.lossTicks) * settings.tickInterval * 3 / 2
-        for peer in peers.drainSilent(now: now, limit: limit) {
+        for peer in peers.drainSilent(now: now, limit: lossTime * 3 / 2) {
             roundTrips.voidAnswers(of: peer, now: now)
             lose(peer)
         }
@@ -84,26 +105,27 @@ extension ClusterHost {
 
     private func measureRoundTrips(to others: [NodeID]) {
         guard roundTrips.isEchoDue(now: now, isIdle: schedule.awake.isEmpty) else { return }
-        let (alive, isDiskLow) = (peers.alive, context.isDiskLow)
-        for peer in others where alive.contains(peer) {
-            outbox.add(Echo(time: now, isAnswer: false, lacksRoom: isDiskLow), from: member.id, to: peer)
-        }
+        let alive = peers.alive
+        for peer in others where alive.contains(peer) { sendEcho(to: peer) }
         guard roundTrips.updatePace(alive: alive, settings: settings) else { return }
         for group in groups { group.core.setPace(roundTrips.pace) }
         publishPace()
     }
 
     func publishPace() {
-        let milliseconds = UInt64(roundTrips.pace.lossTicks) * settings.tickInterval / 1_000_000
-        inbox.counters.lossMilliseconds.store(milliseconds, ordering: .relaxed)
+        inbox.counters.lossMilliseconds.store(lossTime / 1_000_000, ordering: .relaxed)
     }
 
     func receive(_ echo: Echo, from peer: NodeID) {
         peers.note(lacksRoom: echo.lacksRoom, peer)
         if echo.isAnswer {
             roundTrips.note(answerTo: echo.time, from: peer, now: now)
+            if peers.endDoubt(of: peer, askedAt: echo.time) { retryParked() }
+            if echo.isFarewell { handover?.noteRelease(by: peer, askedAt: echo.time) }
         } else {
-            let answer = Echo(time: echo.time, isAnswer: true, lacksRoom: context.isDiskLow)
+            let answer = Echo(
+                time: echo.time, isAnswer: true, lacksRoom: context.isDiskLow,
+                isFarewell: echo.isFarewell && !needs(peer))
             outbox.add(answer, from: member.id, to: peer)
         }
     }

@@ -47,7 +47,15 @@ extension ClusterHost {
         let isNeeded = groups.contains {
             $0.id >= .firstPartition && $0.core.leader != nil && $0.core.configuration.members.contains(member.id)
         }
-        if membership.departs(now: now, isGone: isGone, isNeeded: isNeeded) { departed() }
+        if membership.departs(now: now, isGone: isGone, isNeeded: isNeeded) {
+            depart(by: now + MembershipReconciler.lastAnswersTime)
+        }
+    }
+
+    /// Lets this removed node stop once its forwarded writes are answered, or at `deadline`.
+    private func depart(by deadline: UInt64) {
+        guard !forwarded.isEmpty, now < deadline else { return departed() }
+        after(settings.tickInterval) { [unowned self] in depart(by: deadline) }
     }
 
     /// Takes the next step in each group led here. Only a few partitions add replicas at a time, to leave disk and
@@ -92,9 +100,10 @@ extension ClusterHost {
         membership.noteChange(now: now)
     }
 
-    /// Who should lead after this node.
+    /// Who should lead after this node. A voter that stays and has missed no heartbeat comes first.
     func successor(of group: Group) -> NodeID? {
-        group.successor(for: group.target(orElse: membership.target)) ?? group.core.successor()
+        let target = group.target(orElse: membership.target)
+        return group.successor(for: target, where: isPunctual) ?? group.successor(for: target) ?? group.core.successor()
     }
 
     /// Proposes this node's address to the controller until the membership records it. Only the node itself does so,

@@ -119,7 +119,7 @@ extension ClusterHost {
             peers.forget(peer)
             roundTrips.voidAnswers(of: peer, now: now)
             lose(peer)
-            giveUp(forwarded.drain { $0.leader == peer }, because: "the leader was lost before it answered")
+            giveUpForwarded(to: peer)
         case .propose(let id, let proposal): accept(proposal, for: id)
         case .read(let id, let request): accept(request.accepted(at: now, timeout: settings.requestTimeout), for: id)
         case .stored(let receipt): stored(receipt)

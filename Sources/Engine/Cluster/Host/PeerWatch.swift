@@ -14,6 +14,9 @@ struct PeerWatch {
     /// Nodes that said last that their disk is nearly full.
     private(set) var lackingRoom: Set<NodeID> = []
     private var quorum = Quorum.awaited(looks: 0)
+    /// The peers that have answered no echo since the last long pause of this process, and how long that matters.
+    private var doubted: [NodeID] = []
+    private var doubt: Range<UInt64> = 0..<0
 
     private enum Quorum {
         /// No majority was reachable in the `looks` checks since startup.
@@ -48,6 +51,18 @@ struct PeerWatch {
     mutating func excuseAll(now: UInt64) {
         for position in peers.indices { peers[position].lastContact = now }
     }
+
+    /// Doubts that the peers still run, until each answers an echo or `duration` nanoseconds have passed.
+    mutating func doubtAll(now: UInt64, for duration: UInt64) { (doubted, doubt) = (known, now..<now + duration) }
+
+    /// Notes the answer to an echo. Returns whether it ends a doubt.
+    mutating func endDoubt(of id: NodeID, askedAt time: UInt64) -> Bool {
+        guard time >= doubt.lowerBound, let position = doubted.firstIndex(of: id) else { return false }
+        doubted.remove(at: position)
+        return true
+    }
+
+    func isInDoubt(_ id: NodeID, now: UInt64) -> Bool { now < doubt.upperBound && doubted.contains(id) }
 
     var known: [NodeID] { peers.map(\.id) }
     var alive: [NodeID] { peers.filter { !$0.isLost }.map(\.id) }

@@ -10,6 +10,8 @@ struct MembershipReconciler {
     static let farewellTime: UInt64 = 1_000_000_000
     /// A removed node stops after this time even if groups still list it, unless a partition needs it.
     static let departureTime: UInt64 = 3_000_000_000
+    /// How long a removed node then waits for the answers to the writes that it has forwarded.
+    static let lastAnswersTime: UInt64 = 1_000_000_000
     /// The retry interval for reporting a new address or reached targets to the controller.
     static let recordInterval: UInt64 = 500_000_000
     /// The most partitions per leader whose new replicas catch up at the same time.
@@ -39,6 +41,9 @@ struct MembershipReconciler {
 
     /// This node was removed from the cluster.
     var isDeparting: Bool { departureDue != nil }
+
+    /// This removed node is about to stop, and forwards no more writes.
+    var hasDeparted: Bool { departureDue == .max }
 
     /// - Returns: true when `own` has just been removed.
     mutating func declare(_ membership: ClusterMembership, own: NodeID, now: UInt64) -> Bool {

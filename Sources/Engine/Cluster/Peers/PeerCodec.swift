@@ -26,6 +26,8 @@ struct Echo: Hashable {
     var isAnswer: Bool
     /// The sender's disk is nearly full.
     var lacksRoom: Bool
+    /// In a request: the sender is about to stop. In a response: the sender no longer needs the node that asked.
+    var isFarewell = false
 }
 
 /// A group that the sender of a message leads, and in which term.
@@ -146,6 +148,7 @@ enum PeerCodec {
         var message = Message(echo.isAnswer ? .heartbeatResponse : .heartbeat, from: from, to: to, term: 0)
         message.context = echo.time
         message.reject = echo.lacksRoom
+        message.force = echo.isFarewell
         encode(message, group: .echo, frames: FrameBatch(), into: &writer)
     }
 
@@ -263,7 +266,8 @@ enum PeerCodec {
         message.rejectHint = rejectHint
         message.context = context
         if group == GroupID.echo.rawValue {
-            return .echo(Echo(time: context, isAnswer: kind == .heartbeatResponse, lacksRoom: message.reject))
+            let isAnswer = kind == .heartbeatResponse
+            return .echo(Echo(time: context, isAnswer: isAnswer, lacksRoom: message.reject, isFarewell: message.force))
         }
         guard !reader.isAtEnd else { return .raft(GroupID(rawValue: group), message, FrameBatch()) }
         // No overflow: the index is at most `positionMax`.

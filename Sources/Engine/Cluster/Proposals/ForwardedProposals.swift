@@ -27,6 +27,8 @@ struct ForwardedProposals {
     var isEmpty: Bool { sent.isEmpty }
     var count: Int { sent.count }
 
+    func contains(where isMeant: (SentProposal) -> Bool) -> Bool { sent.contains(where: isMeant) }
+
     /// Notes a proposal that goes to a leader. Returns the number of the request.
     mutating func add(_ proposal: Proposal, of group: GroupID, to leader: NodeID) -> UInt64 {
         lastRequest &+= 1
@@ -48,18 +50,17 @@ struct ForwardedProposals {
         return sent.filter(isLost)
     }
 
-    /// Removes and returns the proposals whose leader was replaced at least `grace` nanoseconds ago. A paused or
-    /// partitioned leader keeps its connection open but does not answer. The grace period lets a live former leader
-    /// answer.
+    /// Removes and returns the proposals whose leader was replaced and is overdue. A paused or partitioned leader keeps
+    /// its connection open but does not answer.
     mutating func drainReplaced(
-        now: UInt64, grace: (NodeID) -> UInt64, leaderOf: (GroupID) -> NodeID?
+        now: UInt64, isOverdue: (NodeID, _ replacedAt: UInt64) -> Bool, leaderOf: (GroupID) -> NodeID?
     ) -> [SentProposal] {
         for position in sent.indices {
             let leader = leaderOf(sent[position].group)
             let isReplaced = leader != nil && leader != sent[position].leader
             sent[position].replacedAt = isReplaced ? sent[position].replacedAt ?? now : nil
         }
-        return drain { sent in sent.replacedAt.map { now - $0 >= grace(sent.leader) } ?? false }
+        return drain { sent in sent.replacedAt.map { isOverdue(sent.leader, $0) } ?? false }
     }
 
     // MARK: order
