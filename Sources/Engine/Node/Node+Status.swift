@@ -11,6 +11,8 @@ public final class NodeStatusReader: NodeStatusService {
     private let member: Member
     private let inbox: HostInbox
     private let failure = Mutex<String?>(nil)
+    /// The node is not ready until this has been started and has finished.
+    package let catchUp: CatchUp
 
     /// Creates a status reader for an open node.
     public init(node: borrowing Node, cluster: FormedCluster, member: Member) {
@@ -19,6 +21,7 @@ public final class NodeStatusReader: NodeStatusService {
         members = node.host.members
         inbox = node.host.inbox
         self.member = member
+        catchUp = CatchUp(inbox: inbox, statuses: statuses, keeper: node.keeper)
     }
 
     /// Records a storage failure, which is reported until the process ends.
@@ -31,6 +34,7 @@ public final class NodeStatusReader: NodeStatusService {
         var status = groupStatus
         status.featureLevel = inbox.featureLevel.load(ordering: .relaxed)
         status.disk = inbox.diskRoom
+        status.lag = catchUp.lag
         return status
     }
 

@@ -68,6 +68,7 @@ public final class Node {
     /// The latest status of each group, readable from any thread.
     public let statuses: StatusTable
     let controller: ControllerView
+    let keeper: PartitionKeeper
 
     /// Opens and recovers the controller and the key-value group. Blocks.
     ///
@@ -126,7 +127,7 @@ public final class Node {
         access = ReplicatedAccess(inbox: inbox, controller: opened.view)
         Self.confirm(keeper, access, through: inbox)
         RackReport(rack: options.rack, node: member.id, controller: opened.view, inbox: inbox).check()
-        self.host = host
+        (self.host, self.keeper) = (host, keeper)
         self.topics = topics
         self.statuses = statuses
         self.controller = opened.view

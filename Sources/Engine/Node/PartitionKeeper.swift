@@ -133,6 +133,12 @@ final class PartitionKeeper: Sendable {
         settle(groups, on: host)
     }
 
+    /// Whether this node knows which partitions it holds; see ``confirm(on:)``.
+    var isCurrent: Bool { state.withLock { $0.isCurrent } }
+
+    /// Whether the files of a partition are being opened.
+    var isOpening: Bool { state.withLock { $0.slots.values.contains { $0.phase == .opening } } }
+
     // MARK: the next step
 
     private enum Step {

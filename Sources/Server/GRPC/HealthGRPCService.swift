@@ -23,7 +23,7 @@ package struct HealthGRPCService: Grpc_Health_V1_Health.SimpleServiceProtocol {
     /// Returns nil for an unknown service.
     private func status(of service: String) -> Grpc_Health_V1_HealthCheckResponse.ServingStatus? {
         guard service.isEmpty || services.contains(service) else { return nil }
-        return node.status().isHealthy ? .serving : .notServing
+        return node.status().isReady ? .serving : .notServing
     }
 
     package func check(

@@ -26,9 +26,8 @@ extension HTTPRoutes {
                 ([.delete], writer, closeSession),
             ])
         table.add("/status", operations.status, [([.get, .head], monitor, { _, _ in status() })])
-        for path in ["/health", "/readyz"] as [RouterPath] {
-            table.add(path, operations.status, [([.get, .head], .anybody, health)])
-        }
+        table.add("/health", operations.status, [([.get, .head], .anybody, health)])
+        table.add("/readyz", operations.status, [([.get, .head], .anybody, readiness)])
         table.add("/healthz", operations.status, [([.get, .head], .anybody, { _, _ in liveness() })])
         table.add("/metrics", operations.status, [([.get, .head], monitor, { _, _ in exposition() })])
         // Administrators only: a hash reads all data of a group, and can confirm a guess of its content.

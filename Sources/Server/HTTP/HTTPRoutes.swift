@@ -7,7 +7,8 @@
 //   any       /session, /increment             see HTTPRoutes+Sessions
 //   GET       /status  /metrics
 //   GET       /healthz                         200 as long as the process can answer
-//   GET       /readyz  /health                 200 while the node serves, 503 and the reason while it does not
+//   GET       /health                          200 while the node serves, 503 and the reason while it does not
+//   GET       /readyz                          the same, but also 503 until the node has caught up after its start
 //   GET       /hash     ?group=kv[&index=N]    {"group","applied","hash",...}; see HTTPRoutes+Hash
 //   /cluster and below: HTTPRoutes+Cluster.swift
 //
@@ -110,15 +111,26 @@ extension HTTPRoutes {
         return .json(.ok, body.finished())
     }
 
-    /// The reason names nodes and groups, so only a caller who may read the cluster gets it.
     func health(_ request: Request, _ context: HTTPRequestContext) async -> Response {
         let status = node.status()
+        return await verdict(status.isHealthy, because: status.problem, request, context)
+    }
+
+    func readiness(_ request: Request, _ context: HTTPRequestContext) async -> Response {
+        let status = node.status()
+        return await verdict(status.isReady, because: status.isHealthy ? status.lag : status.problem, request, context)
+    }
+
+    /// The reason names nodes and groups, so only a caller who may read the cluster gets it.
+    private func verdict(
+        _ isGood: Bool, because problem: String?, _ request: Request, _ context: HTTPRequestContext
+    ) async -> Response {
         var body = JSONText()
-        body.write("status", status.isHealthy ? "ok" : "unavailable")
-        if !status.isHealthy, await authenticator.mayReadCluster(request, context) {
-            body.write("error", status.problem ?? "the node knows no leader; try again")
+        body.write("status", isGood ? "ok" : "unavailable")
+        if !isGood, await authenticator.mayReadCluster(request, context) {
+            body.write("error", problem ?? "the node knows no leader; try again")
         }
-        return .json(status.isHealthy ? .ok : .serviceUnavailable, body.finished())
+        return .json(isGood ? .ok : .serviceUnavailable, body.finished())
     }
 
     package func exposition() -> Response {

@@ -111,6 +111,7 @@ package final class NodeRuntime: Sendable {
                     node.host.membershipObserver = declared
                     node.host.departed = departed
                     let status = NodeStatusReader(node: node, cluster: cluster, member: member)
+                    status.catchUp.start()
                     startMaintenance(of: node)
                     startWaking(waitersOf: node)
                     let hashes = NodeStateHash(

@@ -219,6 +219,18 @@ import Testing
         }
     }
 
+    @Test func aNodeThatLagsIsHealthyButNotReady() async throws {
+        let node = FakeNode()
+        node.change { $0.lag = "it lags" }
+        try await withServer(node: node) { port in
+            let answer = try await ask(port, "GET", "/readyz")
+            #expect(answer == Answer(status: 503, body: #"{"status":"unavailable","error":"it lags"}"#))
+            #expect(try await ask(port, "GET", "/health").status == 200)
+            node.change { $0.lag = nil }
+            #expect(try await ask(port, "GET", "/readyz").status == 200)
+        }
+    }
+
     @Test func requestsAreCountedByOutcome() async throws {
         let store = FakeStore()
         store.fail("busy", with: .notLeader(leader: nil))

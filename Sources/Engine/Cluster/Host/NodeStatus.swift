@@ -39,6 +39,11 @@ public struct NodeStatus: Hashable, Sendable {
     public var featureLevel: UInt32 = 0
     /// Whether the node's disk has room.
     public var disk = DiskRoom.enough
+    /// Says what the node still lacks after its start; nil once it has caught up.
+    package var lag: String?
+
+    /// Whether the node is healthy and has caught up, so that another node may be restarted.
+    package var isReady: Bool { isHealthy && lag == nil }
 
     /// Describes a node; its feature level and disk are set afterwards.
     public init(
