@@ -68,6 +68,8 @@ package final class PeerDirectory: Sendable {
     package let arrivals = PeerArrivals()
     /// The connections to close when a member is removed.
     package let connections = OpenPeerConnections()
+    /// The IP addresses of the peers' host names.
+    package let names = PeerNames()
     /// The certificates that prove this node's name; nil without TLS.
     let certificates: NodeCertificates?
     private let state: Mutex<State>

@@ -35,7 +35,8 @@ package struct PeerHandshake: Sendable {
         self.liveness = liveness
     }
 
-    /// Creates the transport of a gRPC client. `connection` records each TCP connection that the client makes.
+    /// Creates the transport of a gRPC client. `address` comes from ``locate(_:isSure:patience:)``. `connection`
+    /// records each TCP connection that the client makes.
     package func clientTransport(
         to address: ListenAddress, dial: PeerDial, connection: ClientConnection? = nil
     ) throws -> HTTP2ClientTransport.Posix {
@@ -56,9 +57,31 @@ package struct PeerHandshake: Sendable {
             })
     }
 
+    /// Replaces the host's name by an IP address. Of several, it takes the first that accepts a connection.
+    /// - Parameters:
+    ///   - isSure: pass false to try a single address too.
+    ///   - patience: how long to wait for a name that has never been resolved.
+    package func locate(
+        _ address: ListenAddress, isSure: Bool = true, patience: Duration = PeerNames.lookupWaitMax
+    ) async throws -> ListenAddress {
+        let hosts = try await directory.names.addresses(of: address.host, patience: patience)
+        var failure: any Error = PeerNames.Failure.unknown
+        for host in hosts {
+            let located = ListenAddress(host: host, port: address.port)
+            do {
+                if !isSure || hosts.count > 1 { try await probe(located) }
+                directory.names.prefer(host, for: address.host)
+                return located
+            } catch {
+                failure = error
+            }
+        }
+        throw failure
+    }
+
     /// Throws unless the address accepts a TCP connection. This is cheaper than creating a gRPC client.
-    func probe(_ address: ListenAddress, on group: any EventLoopGroup) async throws {
-        let channel = try await ClientBootstrap(group: group)
+    private func probe(_ address: ListenAddress) async throws {
+        let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connectTimeout(liveness.connectTimeout)
             .connect(host: address.host, port: address.port).get()
         channel.close(promise: nil)

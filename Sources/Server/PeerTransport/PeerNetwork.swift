@@ -36,6 +36,13 @@ package final class PeerNetwork: PeerTransport {
     private struct Connection {
         var link: PeerLink
         var channel: any PeerChannel
+        var route: Route
+    }
+
+    /// A peer's address as it was given, and with the IP address that was dialled for it.
+    private struct Route {
+        var given: ListenAddress
+        var located: ListenAddress
     }
 
     private let kind: PeerTransportKind
@@ -173,10 +180,10 @@ package final class PeerNetwork: PeerTransport {
     private func dial(_ address: ListenAddress, isSure: Bool) -> PeerLink {
         let link = PeerLink()
         link.start { [self] link in
-            if !isSure { try await handshake.probe(address, on: group) }
+            let route = Route(given: address, located: try await handshake.locate(address, isSure: isSure))
             let dial = PeerDial(directory)
             do {
-                try await connect(to: address, as: link, dial: dial)
+                try await connect(by: route, as: link, dial: dial)
             } catch {
                 throw explain(error, of: dial, to: address)
             }
@@ -245,16 +252,19 @@ package final class PeerNetwork: PeerTransport {
         return nil
     }
 
-    private func connect(to address: ListenAddress, as link: PeerLink, dial: PeerDial) async throws {
+    private func connect(by route: Route, as link: PeerLink, dial: PeerDial) async throws {
+        let address = route.located
         if kind == .tcp {
             let greeted = try await handshake.shakeHands(at: address, dial: dial)
             if greeted.tcpPort != 0 {
                 guard try await mayReplaceConnection(to: greeted.member.id) else { return }
                 let identity = Strata_V1_PeerIdentity(directory, .itself)
+                let host = ["", route.given.host].contains(greeted.tcpHost) ? address.host : greeted.tcpHost
+                let lanes = try await handshake.locate(ListenAddress(host: host, port: greeted.tcpPort))
                 let channel = try await TCPPeerChannel(
-                    host: greeted.tcpHost.isEmpty ? address.host : greeted.tcpHost, port: greeted.tcpPort,
-                    identity: identity, dial: dial, group: group, liveness: Self.liveness)
-                return try await serve(channel, to: greeted.member, at: address, as: link)
+                    host: lanes.host, port: lanes.port, identity: identity, dial: dial, group: group,
+                    liveness: Self.liveness)
+                return try await serve(channel, to: greeted.member, by: route, as: link)
             }
         }
         let connection = ClientConnection()
@@ -269,7 +279,7 @@ package final class PeerNetwork: PeerTransport {
                 let channel = GRPCPeerChannel(
                     peer: peer, snapshotPeer: Strata_V1_Peer.Client(wrapping: snapshotClient), identity: identity,
                     connection: connection)
-                try await serve(channel, to: member, at: address, as: link)
+                try await serve(channel, to: member, by: route, as: link)
             }
         }
     }
@@ -292,10 +302,12 @@ package final class PeerNetwork: PeerTransport {
 
     /// Runs a channel until it breaks or is replaced. Reports the connect and the disconnect to the host.
     private func serve(
-        _ channel: any PeerChannel, to member: Member, at address: ListenAddress, as link: PeerLink
+        _ channel: any PeerChannel, to member: Member, by route: Route, as link: PeerLink
     ) async throws {
-        guard claim(member.id, Connection(link: link, channel: channel)) else {
+        let address = route.given
+        guard claim(member.id, Connection(link: link, channel: channel, route: route)) else {
             // Another address of the same node has the connection.
+            await endIfMisrouted(member.id)
             try await Task.sleep(for: Self.refusedPause)
             return
         }
@@ -325,6 +337,15 @@ package final class PeerNetwork: PeerTransport {
             why = Self.reason(of: error)
             throw error
         }
+    }
+
+    /// Ends a peer's connection if it was made for a name that now leads elsewhere. The peer may have taken over the
+    /// old IP address of another one, which nobody would dial while this connection lasts.
+    private func endIfMisrouted(_ id: NodeID) async {
+        guard let current = connections.withLock({ $0[id] }),
+            let hosts = try? await directory.names.addresses(of: current.route.given.host)
+        else { return }
+        if !hosts.contains(current.route.located.host) { current.link.cancel() }
     }
 
     /// Tells `link` when the peer falls silent or resumes. Counts checks instead of elapsed time, so that a pause of

@@ -32,15 +32,17 @@ extension MemberReport {
 
     /// Calls as a peer does: under TLS it shows this node's certificate, and accepts only that of the member.
     private static func ask(_ member: Member, _ directory: PeerDirectory) async throws -> NodeDetails {
-        let transport = try PeerHandshake(directory: directory, liveness: PeerNetwork.liveness)
-            .clientTransport(to: ListenAddress(parsing: member.address), dial: PeerDial(directory, to: member.name))
+        let handshake = PeerHandshake(directory: directory, liveness: PeerNetwork.liveness)
+        let deadline = ContinuousClock.now + patience
+        let address = try await handshake.locate(ListenAddress(parsing: member.address), patience: patience)
+        let transport = try handshake.clientTransport(to: address, dial: PeerDial(directory, to: member.name))
         let client = GRPCClient(transport: transport)
         // Its connection ends by itself; nobody waits for that.
         Task.detached { try? await client.runConnections() }
         defer { client.beginGracefulShutdown() }
         var options = CallOptions.defaults
         options.waitForReady = false
-        options.timeout = patience
+        options.timeout = max(deadline - .now, .milliseconds(1))
         let answer = try await Strata_V1_Admin.Client(wrapping: client).describeNode(.init(), options: options)
         let groups = answer.groups.map { ($0.group, NodeDetails.Position(committed: $0.committed, last: $0.last)) }
         return NodeDetails(version: answer.version, groups: Dictionary(groups) { $1 }, timeMilliseconds: answer.timeMs)
