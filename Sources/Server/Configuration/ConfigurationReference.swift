@@ -103,6 +103,14 @@ package enum ConfigurationReference {
           came.
         - One list of `--peers` may serve all nodes: each leaves itself out, which it recognises by its address, its
           advertised address or its `--id`.
-        - Names are looked up at each new connection, so a peer may come back at another address.
+        - Names are looked up at each new connection, at most twice a second, so a peer may come back at another
+          address. While a lookup is slow or fails, the node dials the last address that the name had.
+
+        ## Memory and threads
+
+        The defaults of `store.memory` and `threads` follow the process's control group (version 1 or 2) and the groups
+        above it: a container's limits, or `MemoryMax` and `CPUQuota` of a systemd unit. A request in Kubernetes is no
+        limit, so set both in a pod that has only requests. The log's `starting` line and `Server doctor` show the
+        values. `store.memory` bounds the `lsm` engine only: `hashlog` keeps an index of all keys in memory.
         """
 }

@@ -54,6 +54,12 @@ package struct NodeOptions: ParsableArguments {
     @Option(help: Setting.allocator.flagHelp)
     package var allocator: String?
 
+    @Option(name: .customLong("store-memory"), help: Setting.storeMemory.flagHelp)
+    var storeMemory: String?
+
+    @Option(help: Setting.threads.flagHelp)
+    var threads: String?
+
     @Option(help: Setting.leases.flagHelp)
     package var leases: String?
 
@@ -118,7 +124,8 @@ package struct NodeOptions: ParsableArguments {
             (.id, id), (.address, address), (.advertise, advertise), (.port, port.map(String.init)), (.http, http),
             (.resp, resp), (.peers, peers), (.peerPort, peerPort), (.join, join ? "true" : nil),
             (.rack, rack), (.transport, transport), (.engine, engine), (.compression, compression), (.io, io),
-            (.allocator, allocator), (.leases, leases), (.stallLimit, stallLimit),
+            (.allocator, allocator), (.storeMemory, storeMemory), (.threads, threads), (.leases, leases),
+            (.stallLimit, stallLimit),
             (.heartbeatInterval, heartbeatInterval), (.electionTimeout, electionTimeout),
             (.logRetained, logRetained), (.snapshotRate, snapshotRate),
             (.consoleReports, consoleReports),

@@ -36,6 +36,9 @@ package struct ServerConfiguration: Sendable {
     package var runtimeOptions = RuntimeOptions()
     /// The compression of new files of the lsm engine.
     package var compression = BlockCompression.none
+    /// The memory budget of the key-value store, and the size of each group of event loops.
+    package var storeBytes = ResourceLimits.own.storeBytes
+    package var threads = ResourceLimits.own.eventLoops
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
     /// Nanoseconds after which a log write that is not done counts as a stuck disk.
@@ -137,6 +140,8 @@ package struct ServerConfiguration: Sendable {
         if let word = try text(.allocator) {
             runtimeOptions.allocator = .init(rawValue: word) ?? runtimeOptions.allocator
         }
+        if let bytes = try text(.storeMemory).flatMap({ Int($0) }) { storeBytes = bytes }
+        if let count = try text(.threads).flatMap({ Int($0) }) { threads = count }
         if let word = try text(.leases) { runtimeOptions.leases = .init(rawValue: word) ?? runtimeOptions.leases }
     }
 }
@@ -144,6 +149,12 @@ package struct ServerConfiguration: Sendable {
 // MARK: - Limits of a running node
 
 extension ServerConfiguration {
+    /// Fits the options of the lsm engine into ``storeBytes``. Its three memtables leave over half to the cache.
+    package func limitMemory(of options: inout LSMOptions) {
+        options.memoryBudgetBytes = storeBytes
+        options.memtableBytes = min(options.memtableBytes, storeBytes / 8)
+    }
+
     /// Adopts the limits that can change while the node runs.
     package func takeLimits(of newer: ServerConfiguration) {
         storageStallLimit.value = newer.storageStallLimit.value

@@ -99,6 +99,13 @@ package struct Setting: Hashable, Sendable {
     package static let allocator = Setting(
         "allocator", kind: .words(AllocatorKind.self), standard: "arena",
         help: "The store's memory allocator: arena, jemalloc or system.")
+    static let storeMemory = Setting(
+        "store", "memory", kind: .number(UInt64(ResourceLimits.storeBytesMin)...UInt64(Int64.max), unit: "bytes"),
+        standard: "a quarter of the memory limit; without one 536870912",
+        help: "Bytes of memory for the key-value store's memtables, indexes and cached blocks.")
+    static let threads = Setting(
+        "threads", kind: .number(1...1024, unit: "threads"), standard: "the processors that it may use",
+        help: "Threads in each of the two groups of event loops: one for gRPC, one for all other connections.")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
         help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
@@ -149,7 +156,7 @@ package struct Setting: Hashable, Sendable {
     package static let all: [Setting] =
         [
             id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, compression, io,
-            allocator,
+            allocator, storeMemory, threads,
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,

@@ -29,7 +29,8 @@ enum GRPCServerSettings {
 
     /// Runs the listener's connections and calls. The TCP peer transport uses other event loops, so that its heartbeats
     /// don't queue behind a gRPC client's large batch.
-    static let executor = EventLoopExecutor(MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount))
+    static let executor = EventLoopExecutor(
+        MultiThreadedEventLoopGroup(numberOfThreads: NIOSingletons.groupLoopCountSuggestion))
 
     private static func config(
         _ diagnostics: Diagnostics, _ connections: ConnectionMetrics, _ open: OpenConnections, _ gate: ConnectionGate

@@ -8,6 +8,7 @@ import Foundation
 import FrontEndKit
 import IOBackend
 import Logging
+import NIOCore
 import ServerConfig
 import ServerRuntime
 import ServiceLifecycle
@@ -29,6 +30,8 @@ struct ServeCommand: AsyncParsableCommand {
         var configuration = try settings.configuration()
         let (level, format) = (LogLevelControl(configuration.logLevel), configuration.logFormat)
         LoggingSystem.bootstrap { NodeLogHandler(label: $0, format: format, control: level) }
+        // NIO allows this only before its first event loop exists.
+        NIOSingletons.groupLoopCountSuggestion = configuration.threads
         try configuration.checkListeners()
         try configuration.checkExposure()
         let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
@@ -78,7 +81,7 @@ struct ServeCommand: AsyncParsableCommand {
             logger.warning("the disk is made to fail, as asked", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
         }
         descriptors.log(to: logger)
-        logger.info("starting", metadata: ["data": "\(configuration.data)", "io": "\(backend.reason)"])
+        logger.info("starting", metadata: Self.summary(of: configuration, backend))
         if released > 0 {
             logger.error(
                 "the disk is full; the node starts with the room that it had set aside, and serves reads",
@@ -88,6 +91,13 @@ struct ServeCommand: AsyncParsableCommand {
             sources: sources, started: settings, node: configuration, level: level, logger: logger)
         try await Self.run([reload] + stack.services, logger: logger)
         logger.info("stopped")
+    }
+
+    private static func summary(of configuration: ServerConfiguration, _ backend: IOBackend) -> Logger.Metadata {
+        [
+            "data": "\(configuration.data)", "io": "\(backend.reason)", "store_memory": "\(configuration.storeBytes)",
+            "threads": "\(configuration.threads)",
+        ]
     }
 
     /// Runs services until one of them ends or the process is told to stop.

@@ -1,4 +1,4 @@
-// The local checks of `Server doctor`: open-file limit, memory, io_uring, disk space and sync latency.
+// The local checks of `Server doctor`: open-file limit, memory, processors, io_uring, disk space and sync latency.
 import FileIO
 import Foundation
 import IOBackend
@@ -21,21 +21,30 @@ enum MachineChecks {
             remedy: isGood ? nil : "raise the hard limit to 65536 or more (ulimit -Hn, LimitNOFILE)")
     }
 
-    static func memory() -> DoctorFinding {
+    static func memory(storeBytes: Int, limits: ResourceLimits = .own) -> DoctorFinding {
         let text = (try? String(contentsOfFile: "/proc/meminfo", encoding: .utf8)) ?? ""
         let line = text.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
         let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
-        // The container's limit (cgroup v2); "max" if there is none.
-        let bound = (try? String(contentsOfFile: "/sys/fs/cgroup/memory.max", encoding: .utf8))
-            .flatMap { UInt64($0.trimmingCharacters(in: .whitespacesAndNewlines)) }
-        guard let available = [machine, bound].compactMap({ $0 }).min() else {
+        guard let available = [machine, limits.memoryLimitBytes].compactMap({ $0 }).min() else {
             return DoctorFinding(check: "memory", found: "unknown", verdict: .poor, remedy: "mount /proc")
         }
         let megabytes = available / mebibyte
+        let found = "\(megabytes) MiB available, \(UInt64(storeBytes) / mebibyte) MiB for the store"
+        if let limit = limits.memoryLimitBytes, storeBytes >= limit {
+            return DoctorFinding(
+                check: "memory", found: found, verdict: .bad, remedy: "lower --store-memory, or raise the memory limit")
+        }
         return DoctorFinding(
-            check: "memory", found: "\(megabytes) MiB available",
+            check: "memory", found: found,
             verdict: megabytes < 256 ? .bad : megabytes < 1024 ? .poor : .good,
             remedy: megabytes < 1024 ? "give the node 1 GiB or more" : nil)
+    }
+
+    static func processors(threads: Int, limits: ResourceLimits = .own) -> DoctorFinding {
+        let isGood = threads <= limits.processors
+        return DoctorFinding(
+            check: "processors", found: "\(limits.processors) usable, --threads is \(threads)",
+            verdict: isGood ? .good : .poor, remedy: isGood ? nil : "lower --threads to \(limits.processors)")
     }
 
     static func ioUring() -> DoctorFinding {
@@ -62,8 +71,14 @@ enum MachineChecks {
     }
 
     /// Times small durable writes, one after the other, as a log does them.
-    static func syncLatency(in folder: String) -> DoctorFinding {
+    static func syncLatency(in folder: String, mounts: MountTable = .own) -> DoctorFinding {
         let (place, check) = (existing(folder), "disk sync")
+        let resolved = URL(fileURLWithPath: place).resolvingSymlinksInPath().path
+        if let kind = mounts.mount(holding: resolved)?.kind, ["tmpfs", "ramfs"].contains(kind) {
+            return DoctorFinding(
+                check: check, found: "\(kind) keeps files in memory only", verdict: .bad,
+                remedy: "a restart of the machine loses all data: give a --data folder on a disk")
+        }
         let path = "\(place)/strata-doctor-\(UUID().uuidString)"
         let fileSystem = PosixFileSystem()
         defer { try? fileSystem.remove(path) }
