@@ -109,6 +109,18 @@ import Testing
         #expect(after.partition.producers?.table == before.partition.producers?.table)
     }
 
+    @Test func aBatchInFlightIsNotCalledWritten() throws {
+        let node = try Node(SimulatedFileSystem(seed: 3))
+        try node.write(RecordBatch.Producer())
+        for sequence in 0...ProducerHistory.batchesMax { _ = node.admit(Self.batch(1, sequence)) }
+        if case .wait = node.admit(Self.batch(1, 0)) {} else { Issue.record("its first copy may still be lost") }
+        try node.write(Self.batch(1, 0))
+        if case .refuse(.invalid(.duplicateSequence, _)) = node.admit(Self.batch(1, 0)) {
+        } else {
+            Issue.record("its first copy is committed")
+        }
+    }
+
     @Test func aFileFromBeforeTheLogMakesNoGaps() throws {
         let fileSystem = SimulatedFileSystem(seed: 2)
         let before = try Node(fileSystem)

@@ -53,8 +53,36 @@ import Testing
         table.note(Self.batch(1, .max - 3), count: 10, at: 0)
         #expect(table.verdict(for: Self.batch(1, 6), count: 1) == .write)
         #expect(Self.kind(table.verdict(for: Self.batch(1, 7), count: 1)) == .outOfOrderSequence)
-        #expect(Self.kind(table.verdict(for: Self.batch(1, .max - 4), count: 1)) == .duplicateSequence)
+        #expect(Self.kind(table.verdict(for: Self.batch(1, .max - 4), count: 1)) == .outOfOrderSequence)
+        #expect(Self.kind(table.verdict(for: Self.batch(1, .max), count: 3)) == .duplicateSequence)
         #expect(table.verdict(for: Self.batch(1, .max - 3), count: 10) == .duplicate(baseOffset: 0))
+    }
+
+    @Test(arguments: [1, 5, 20] as [Int32]) func anOvertakenBatchIsNotCalledWritten(overtakers: Int32) throws {
+        var table = ProducerTable()
+        for sequence in 1...overtakers { table.note(Self.batch(7, sequence), count: 1, at: UInt64(sequence)) }
+        let decoded = try #require(ProducerTable(encoded: table.encoded(for: Self.group), for: Self.group))
+        for table in [table, decoded] {
+            #expect(Self.kind(table.verdict(for: Self.batch(7, 0), count: 1)) == .outOfOrderSequence)
+            #expect(Self.kind(table.verdict(for: Self.batch(7, 0), count: 2)) == .outOfOrderSequence)
+        }
+    }
+
+    @Test func onlySequencesThatTheLogHoldsAreCalledWritten() {
+        var table = ProducerTable()
+        table.note(Self.batch(1, 0), count: 10, at: 0)
+        #expect(Self.kind(table.verdict(for: Self.batch(1, 5), count: 5)) == .duplicateSequence)
+        #expect(Self.kind(table.verdict(for: Self.batch(1, 5), count: 6)) == .outOfOrderSequence, "partly new")
+        #expect(Self.kind(table.verdict(for: Self.batch(1, .max - 9), count: 1)) == .outOfOrderSequence, "far ahead")
+        table.note(Self.batch(1, 1, 0), count: 2, at: 10)
+        #expect(Self.kind(table.verdict(for: Self.batch(1, 1, .max), count: 1)) == .outOfOrderSequence, "new epoch")
+    }
+
+    @Test func aForgottenProducersOvertakenBatchIsNotCalledWritten() {
+        var table = ProducerTable()
+        for id in 0...ProducerTable.producersMax { table.note(Self.batch(Int64(id), 0), count: 1, at: UInt64(id)) }
+        table.note(Self.batch(0, 2), count: 1, at: table.endOffset)
+        #expect(Self.kind(table.verdict(for: Self.batch(0, 1), count: 1)) == .outOfOrderSequence)
     }
 
     @Test func aReplayThatBeginsTooEarlyChangesNothing() {

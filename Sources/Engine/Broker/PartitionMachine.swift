@@ -91,8 +91,16 @@ public final class PartitionMachine: StateMachine {
             return .propose
         case .duplicate(let baseOffset):
             return proposed.index(ofBatchAt: baseOffset).map { .follow($0) } ?? .answer(.success(baseOffset))
-        case .refuse(let error): return .refuse(error)
+        case .refuse(let error):
+            // This refusal says that the batch is stored, so the first copy must be committed.
+            if case .invalid(.duplicateSequence, _) = error, !isApplied(producer, count: count) { return .wait }
+            return .refuse(error)
         }
+    }
+
+    private func isApplied(_ producer: RecordBatch.Producer, count: UInt32) -> Bool {
+        guard case .known(let history?) = partition.history(of: producer.id) else { return false }
+        return history.covers(producer, count: count)
     }
 
     /// Forgets the admitted batches from `index` on, which were not proposed after all.

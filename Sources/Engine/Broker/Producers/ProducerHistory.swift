@@ -1,5 +1,6 @@
 // The recent batches of one idempotent producer in one partition, and the check of its next batch. The check depends
-// only on this history, so all nodes agree. It must never accept a batch that is already in the log.
+// only on this history, so all nodes accept the same batches. It must never accept a batch that is already in the log,
+// nor call a batch written that may not be.
 public import Cluster
 import Records
 
@@ -14,7 +15,7 @@ public enum ProducerVerdict: Hashable, Sendable {
 }
 
 /// The newest batches of one producer, all of one epoch.
-struct ProducerHistory: Hashable, Sendable {
+struct ProducerHistory: Equatable, Sendable {
     struct Batch: Hashable, Sendable {
         /// 0 to 2^31 - 1, then wraps to 0.
         var firstSequence: UInt32
@@ -44,19 +45,30 @@ struct ProducerHistory: Hashable, Sendable {
     private(set) var epoch: Int16
     /// Oldest first, never empty.
     private(set) var batches: [Batch]
+    /// How many sequence numbers before the end of the newest batch are known to be in the log, without a gap.
+    ///
+    /// A producer may begin at any number, so lower ones prove nothing. The encoding omits this count: a decoded
+    /// history vouches only for its own batches.
+    private var writtenCount: UInt32
 
     /// Begins with a producer's first batch, of `count` records.
     init(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
         epoch = producer.epoch
         batches = [Batch(producer, count, baseOffset)]
+        writtenCount = count
     }
 
     /// - Parameter batches: oldest first, at least one and at most ``batchesMax``.
     init(epoch: Int16, batches: [Batch]) {
         precondition(!batches.isEmpty && batches.count <= Self.batchesMax, "a history holds 1 to 5 batches")
         self.epoch = epoch
-        self.batches = batches
+        self.batches = [batches[0]]
+        writtenCount = batches[0].count
+        for batch in batches.dropFirst() { append(batch) }
     }
+
+    /// Compares what the encoding holds.
+    static func == (left: Self, right: Self) -> Bool { left.epoch == right.epoch && left.batches == right.batches }
 
     var newest: Batch { batches[batches.count - 1] }
 
@@ -66,8 +78,21 @@ struct ProducerHistory: Hashable, Sendable {
             epoch = producer.epoch
             batches.removeAll(keepingCapacity: true)
         }
+        append(Batch(producer, count, baseOffset))
+    }
+
+    private mutating func append(_ batch: Batch) {
+        let before = batches.last?.endSequence == batch.firstSequence ? writtenCount : 0
+        // Sequence numbers wrap: only half of them can be the past.
+        writtenCount = UInt32(min(UInt64(before) + UInt64(batch.count), UInt64(Self.sequenceMask / 2)))
         if batches.count == Self.batchesMax { batches.removeFirst() }
-        batches.append(Batch(producer, count, baseOffset))
+        batches.append(batch)
+    }
+
+    /// Whether all `count` sequence numbers of a batch are known to be in the log.
+    func covers(_ producer: RecordBatch.Producer, count: UInt32) -> Bool {
+        let behind = (newest.endSequence &- UInt32(bitPattern: producer.baseSequence)) & Self.sequenceMask
+        return producer.epoch == epoch && count <= behind && behind <= writtenCount
     }
 
     /// Judges the producer's next batch, of `count` records.
@@ -87,10 +112,8 @@ struct ProducerHistory: Hashable, Sendable {
             return .duplicate(baseOffset: known.baseOffset)
         }
         let expected = newest.endSequence
-        // Sequence numbers wrap: the half after `expected` is the future, the other half the past.
-        let distance = (first &- expected) & Self.sequenceMask
-        if distance == 0 { return .write }
-        if distance <= Self.sequenceMask / 2 { return Self.gap(producer, expected: expected) }
+        if first == expected { return .write }
+        guard covers(producer, count: count) else { return Self.gap(producer, expected: expected) }
         return .refuse(
             .invalid(
                 .duplicateSequence,
@@ -102,7 +125,7 @@ struct ProducerHistory: Hashable, Sendable {
         .refuse(
             .invalid(
                 .outOfOrderSequence,
-                "producer \(producer.id) sent sequence \(producer.baseSequence) where \(expected) is due: send the "
-                    + "batches before it first, or start again with a new producer id"))
+                "producer \(producer.id) sent sequence \(producer.baseSequence) where \(expected) is due, and the "
+                    + "batch was not written now: send the batches in order, or start again with a new producer id"))
     }
 }
