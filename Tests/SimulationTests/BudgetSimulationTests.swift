@@ -59,6 +59,61 @@ import Testing
         #expect(why.contains("limit of open files"))
     }
 
+    /// Three nodes that may hold 9 partitions each, and their brokers.
+    private func smallCluster(seed: UInt64) throws -> (SimulatedCluster, [ReplicatedBroker]) {
+        let cluster = try SimulatedCluster(seed: seed, partitionsMax: 9)
+        cluster.world.run(for: 2 * Self.second)
+        return (cluster, cluster.nodes.compactMap { $0.node?.broker })
+    }
+
+    private func expect(_ answers: [Result<Void, RequestError>], granted: Int) {
+        let refused = answers.count { if case .failure(.invalid(.tooManyPartitions, _)) = $0 { true } else { false } }
+        #expect(answers.count { (try? $0.get()) != nil } == granted && refused == answers.count - granted, "\(answers)")
+    }
+
+    @Test(arguments: 0..<3 as Range<UInt64>) func topicsCreatedAtOnceStayWithinTheLimit(seed: UInt64) throws {
+        let (cluster, brokers) = try smallCluster(seed: seed)
+        let answers: [Result<Void, RequestError>] = try cluster.answers(to: 8) { number, done in
+            // Commands of another kind come in between.
+            if number == 4 { brokers[1].initProducer { _ in } }
+            brokers[number % 3].createTopic(name: "t\(number)", partitions: 4, ifNotExists: false, completion: done)
+        }
+        expect(answers, granted: 2)
+    }
+
+    @Test(arguments: 0..<3 as Range<UInt64>) func partitionsAddedAtOnceStayWithinTheLimit(seed: UInt64) throws {
+        let (cluster, brokers) = try smallCluster(seed: seed)
+        let created: [Result<Void, RequestError>] = try cluster.answers(to: 4) {
+            brokers[0].createTopic(name: "t\($0)", partitions: 1, ifNotExists: false, completion: $1)
+        }
+        expect(created, granted: 4)
+        expect(
+            try cluster.answers(to: 4) { brokers[$0 % 3].addPartitions(to: "t\($0)", count: 4, completion: $1) },
+            granted: 1)
+    }
+
+    @Test func replicasAddedOrMovedAtOnceStayWithinTheLimit() throws {
+        let (cluster, brokers) = try smallCluster(seed: 1)
+        let created: [Result<Void, RequestError>] = try cluster.answers(to: 4) {
+            let topic = NewTopic(name: "t\($0)", partitions: 3, replicationFactor: 1)
+            brokers[0].createTopic(topic, ifNotExists: false, completion: $1)
+        }
+        expect(created, granted: 4)
+        // Each node holds 4 partitions, and each change adds 2.
+        let changed: [Result<Void, RequestError>] = try cluster.answers(to: 4) {
+            brokers[0].changeTopic("t\($0)", replicationFactor: 3, settings: [], completion: $1)
+        }
+        expect(changed, granted: 2)
+        // The first node holds 8 now, among them 2 of the 6 partitions that have one replica.
+        let single = changed.indices.filter { (try? changed[$0].get()) == nil }
+        try #require(single.count == 2)
+        let moved: [Result<Void, RequestError>] = try cluster.answers(to: 6) {
+            brokers[0].place(
+                topic: "t\(single[$0 / 3])", partition: UInt32($0 % 3), on: ["node1"], isDryRun: false, completion: $1)
+        }
+        expect(moved, granted: 3)
+    }
+
     @Test func hashesAreBoundedAndTheNextIsToldToComeAgain() throws {
         let cluster = try SimulatedCluster(seed: 5, size: 1)
         #expect(cluster.world.run(for: 5 * Self.second, until: { cluster.leader != nil }))

@@ -132,6 +132,7 @@ final class SimulatedNode: HostEnvironment {
         options.storage.lsm.memtableBytes = 64 * 1024
         options.engine = cluster.engine
         options.rack = rack
+        options.partitionsMax = cluster.partitionsMax
         options.settings.raft.leaseReads = cluster.leaseReads
         options.settings.featureLevel = cluster.featureLevel
         if let snapshots = cluster.snapshots { options.settings.snapshots = snapshots }
@@ -376,11 +377,14 @@ final class SimulatedCluster {
     let leaseReads: Bool
     /// The highest level that the nodes support.
     let featureLevel: UInt32
+    /// The partitions that a node may hold; nil: no bound.
+    let partitionsMax: Int?
 
     init(
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
-        featureLevel: UInt32 = FeatureLevel.supported
+        featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil
     ) throws {
+        self.partitionsMax = partitionsMax
         self.featureLevel = featureLevel
         self.leaseReads = leaseReads
         self.snapshots = snapshots

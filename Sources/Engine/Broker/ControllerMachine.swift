@@ -88,6 +88,8 @@ public final class ControllerMachine: StateMachine {
     /// Where commands that can't be read are reported.
     private let diagnostics: Diagnostics
     private let snapshots: ControllerSnapshots?
+    /// The newest command that this leader proposed, with the state that it will be applied to; nil if that is unknown.
+    private var proposed: (command: ControllerCommand, place: LogPlace, before: ControllerState)?
 
     /// Creates a state machine that continues from the state in `view`.
     ///
@@ -120,21 +122,42 @@ public final class ControllerMachine: StateMachine {
         switch command {
         case .createTopic(let name, let partitions):
             return BrokerLimits.check(topic: name, partitions: partitions, of: BrokerLimits.partitionsPerOldTopicMax)
-                ?? checkBudget(command, name)
+                ?? checkBudget(command, in: view.current)
         case .topics(.create(let name, let partitions, _, _)):
-            return BrokerLimits.check(topic: name, partitions: partitions) ?? checkBudget(command, name)
-        case .topics(.addPartitions(let id, _)), .topics(.change(let id, _, _)):
-            return checkBudget(command, view.current.record(id)?.name ?? "")
+            return BrokerLimits.check(topic: name, partitions: partitions) ?? checkBudget(command, in: view.current)
         case .featureLevel(let level):
             return level <= FeatureLevel.supported ? nil : Self.unreadable("a feature level of \(level)")
         case .access: return view.current.accessFence
-        case .membership, .topics: return nil
+        case .membership, .topics: return checkBudget(command, in: view.current)
         }
     }
 
+    /// Checks the partition limits against the commands that are proposed and not applied yet.
+    public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
+        let applied = view.snapshot
+        guard let command = ControllerCommand(payload[...]), command.growingTopic(in: applied.state) != nil else {
+            // Predicting the effect of the other commands would double their cost, so later ones wait for them.
+            proposed = nil
+            return .propose
+        }
+        // With nothing under way, `validate` has checked against this state.
+        var state = applied.state
+        if applied.point.index + 1 != place.index {
+            guard let proposed, proposed.place.term == place.term else { return .wait }
+            state = proposed.before
+            _ = state.apply(proposed.command, at: proposed.place.index)
+            if let error = checkBudget(command, in: state) { return .refuse(error) }
+        }
+        proposed = (command, place, state)
+        return .propose
+    }
+
+    /// Forgets the admitted commands, because some were not proposed after all.
+    public func withdraw(from index: LogIndex) { proposed = nil }
+
     /// Applies the command to a copy of the state and returns an error if the result exceeds a partition limit.
-    private func checkBudget(_ command: ControllerCommand, _ name: String) -> RequestError? {
-        let before = view.current
+    private func checkBudget(_ command: ControllerCommand, in before: ControllerState) -> RequestError? {
+        guard let name = command.growingTopic(in: before) else { return nil }
         var after = before
         // Other errors are reported when the command is applied.
         guard case .success = after.apply(command, at: .max).result else { return nil }
@@ -207,6 +230,18 @@ public final class ControllerMachine: StateMachine {
         change.topics = state.records.filter { topics.record(id: $0.id) != $0 }
         for topic in change.topics { topics.insert(topic) }
         if !change.topics.isEmpty { observer.changed(change) }
+    }
+}
+
+extension ControllerCommand {
+    /// The name of the topic for which this command may add replicas to a node; nil if the limits don't apply to it.
+    fileprivate func growingTopic(in state: ControllerState) -> String? {
+        switch self {
+        case .createTopic(let name, _), .topics(.create(let name, _, _, _)): name
+        case .topics(.addPartitions(let id, _)), .topics(.change(let id, _, _)), .topics(.place(let id, _, _)):
+            state.record(id)?.name ?? ""
+        default: nil
+        }
     }
 }
 
