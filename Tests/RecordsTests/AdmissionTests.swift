@@ -74,10 +74,26 @@ import Testing
         for codec in 5...7 as ClosedRange<Int16> { refused(batch(codec), .compressed, "codec \(codec)") }
         var half = batch(0)
         half.producerID = 7
-        refused(half, .notAllowed, "either all three are -1, or none is negative")
-        var sequence = batch(0)
-        sequence.baseSequence = 0
-        refused(sequence, .notAllowed, "either all three are -1, or none is negative")
+        refused(half, .notAllowed, "either the id is -1, or none is negative")
+    }
+
+    @Test(arguments: [-1, 0] as [Int16]) func epochAndSequenceMeanNothingWithoutAnID(epoch: Int16) throws {
+        let batch = ForgedBatch(producerEpoch: epoch, baseSequence: 0, body: ForgedBatch.records(1))
+        #expect(try !RecordBatchView.admitting(batch.bytes).producer.isIdempotent)
+    }
+
+    @Test(
+        arguments: [0, -1, .max, 1_700_000_000_000] as [Int64],
+        [[5, 90, -3], [7, 1 << 40, 9], [-9, -2]] as [[Int64]])
+    func theMaxTimestampIsThatOfTheRecords(claimed: Int64, deltas: [Int64]) throws {
+        let records = deltas.enumerated().flatMap { ForgedBatch.record(timestampDelta: $1, offsetDelta: Int64($0)) }
+        for (attributes, body) in [(Int16(0), records)] + Self.codecs.map({ ($0.0, $0.1(records)) }) {
+            var batch = ForgedBatch(attributes: attributes, count: Int32(deltas.count), body: body)
+            batch.maxTimestamp = claimed
+            let admitted = try RecordBatchView.admitting(batch.bytes)
+            batch.maxTimestamp = deltas.max().map { batch.baseTimestamp + $0 }
+            #expect(Array(admitted.bytes) == batch.bytes, "codec \(attributes)")
+        }
     }
 
     @Test func recordsThatContradictThemselvesAreRefused() {

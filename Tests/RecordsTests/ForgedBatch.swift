@@ -14,6 +14,8 @@ struct ForgedBatch {
     /// Nil: one less than the count.
     var lastOffsetDelta: Int32?
     var baseTimestamp: Int64 = 1_700_000_000_000
+    /// Nil: the base timestamp.
+    var maxTimestamp: Int64?
     var producerID: Int64 = -1
     var producerEpoch: Int16 = -1
     var baseSequence: Int32 = -1
@@ -26,7 +28,7 @@ struct ForgedBatch {
         covered.put(attributes)
         covered.put(lastOffsetDelta ?? (count &- 1))
         covered.put(baseTimestamp)
-        covered.put(baseTimestamp)
+        covered.put(maxTimestamp ?? baseTimestamp)
         covered.put(producerID)
         covered.put(producerEpoch)
         covered.put(baseSequence)

@@ -72,12 +72,14 @@ public final class ReplicatedBroker: BrokerService {
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
-        let records: UInt32
+        let admitted: RecordBatchView
         do throws(RequestError) {
-            records = try BrokerLimits.check(batch: batch)
+            admitted = try BrokerLimits.admit(batch)
         } catch {
             return completion(.failure(error))
         }
+        // The slice is a whole array, so this copies nothing.
+        let (batch, records) = (Array(admitted.bytes), UInt32(admitted.count))
         let patience = UInt64(waitMilliseconds) * 1_000_000
         locate(topic, partition, patience: patience, completion) { [self] group in
             if let error = refusal(of: group, topic, partition, batch.count, patience: patience) {
@@ -349,14 +351,17 @@ extension BrokerLimits {
     /// - Returns: the number of records.
     /// - Throws: `batchTooLarge`; `corruptBatch` if bytes were lost or changed in transit; `invalidRecord` if the batch
     ///   is intact but its content is not allowed.
-    public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 {
+    public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 { UInt32(try admit(batch).count) }
+
+    /// Validates a record batch as ``check(batch:)`` does, and returns the form in which it is stored.
+    static func admit(_ batch: [UInt8]) throws(RequestError) -> RecordBatchView {
         guard batch.count <= batchBytesMax else {
             throw .invalid(
                 .batchTooLarge,
                 "the batch has \(batch.count) bytes; at most \(batchBytesMax) are allowed, send smaller ones")
         }
         do throws(RecordsError) {
-            return UInt32(try RecordBatchView.admitting(batch).count)
+            return try RecordBatchView.admitting(batch)
         } catch {
             throw error.code.isDamage
                 ? .invalid(.corruptBatch, "the record batch is malformed: \(error)")

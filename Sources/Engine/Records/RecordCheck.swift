@@ -23,23 +23,31 @@ struct RecordCheck {
     }
 
     /// Checks that `count` records, and nothing else, are there.
-    mutating func run(count: Int, baseTimestamp: Int64) throws(RecordsError) {
-        for index in 0..<count where !plainRecord(index, baseTimestamp) { try record(index, baseTimestamp) }
+    /// - Returns: the newest of their timestamps.
+    @discardableResult
+    mutating func run(count: Int, baseTimestamp: Int64) throws(RecordsError) -> Int64 {
+        var deltaMax = Int64.min
+        // No short delta can overflow such a timestamp.
+        let plainCount = baseTimestamp.magnitude < 1 << 62 ? count : 0
+        for index in 0..<plainCount where !plainRecord(index, &deltaMax) {
+            deltaMax = max(deltaMax, try record(index, baseTimestamp))
+        }
+        for index in plainCount..<count { deltaMax = max(deltaMax, try record(index, baseTimestamp)) }
         guard try isAtEnd() else { throw Self.wrong("bytes follow the last of its \(count) records") }
+        return baseTimestamp &+ deltaMax
     }
 
-    /// The fast path, for a record with short varints and no headers that lies entirely in the window.
+    /// The fast path, for a record with short varints and no headers that lies entirely in the window. Raises
+    /// `deltaMax` to its timestamp delta.
     /// - Returns: false, without advancing, for any other record. `record(_:_:)` then validates it.
-    private mutating func plainRecord(_ index: Int, _ baseTimestamp: Int64) -> Bool {
+    private mutating func plainRecord(_ index: Int, _ deltaMax: inout Int64) -> Bool {
         var place = position
         guard let length = Self.short(window, &place), length >= RecordLimits.recordBytesMin - 1,
             length <= window.count - place
         else { return false }
         let end = place + length
         place += 1
-        guard let timestampDelta = Self.short(window, &place),
-            !baseTimestamp.addingReportingOverflow(Int64(timestampDelta)).overflow,
-            Self.short(window, &place) == index,
+        guard let timestampDelta = Self.short(window, &place), Self.short(window, &place) == index,
             let key = Self.short(window, &place), key >= -1, key <= end - place
         else { return false }
         place += max(key, 0)
@@ -47,6 +55,7 @@ struct RecordCheck {
         place += max(value, 0)
         guard place == end - 1, window[place] == 0 else { return false }
         position = end
+        deltaMax = max(deltaMax, Int64(timestampDelta))
         return true
     }
 
@@ -70,7 +79,8 @@ struct RecordCheck {
         return (value >> 1) ^ -(value & 1)
     }
 
-    private mutating func record(_ index: Int, _ baseTimestamp: Int64) throws(RecordsError) {
+    /// Validates any record, and returns its timestamp delta.
+    private mutating func record(_ index: Int, _ baseTimestamp: Int64) throws(RecordsError) -> Int64 {
         if position == window.count, try isAtEnd() {
             throw Self.wrong("it ends before record \(index)")
         }
@@ -80,7 +90,8 @@ struct RecordCheck {
         }
         let end = before + position + Int(length)
         try skip(1, before: end, index)
-        guard !baseTimestamp.addingReportingOverflow(try varint()).overflow else {
+        let timestampDelta = try varint()
+        guard !baseTimestamp.addingReportingOverflow(timestampDelta).overflow else {
             throw Self.wrong("the timestamp of record \(index) is out of range")
         }
         let offsetDelta = try varint()
@@ -100,6 +111,7 @@ struct RecordCheck {
         guard before + position == end else {
             throw Self.wrong("record \(index) does not end where its length says")
         }
+        return timestampDelta
     }
 
     /// A field with its length in front; false when it is null.
@@ -167,9 +179,18 @@ extension RecordBatchView {
     /// Checks that the records fill the batch exactly and are what the header says, without keeping any. Compressed
     /// records are decompressed chunk by chunk.
     /// - Complexity: O(bytes), no allocation unless the batch is compressed.
-    public func checkRecords() throws(RecordsError) {
+    public func checkRecords() throws(RecordsError) { _ = try newestOfCheckedRecords() }
+
+    /// The newest timestamp of a stored batch's records. Earlier versions stored whatever the header claimed, so the
+    /// header counts only if the records can't be read.
+    /// - Complexity: that of ``checkRecords()``.
+    package var newestTimestamp: Int64 {
+        usesAppendTime ? maxTimestamp : (try? newestOfCheckedRecords()) ?? maxTimestamp
+    }
+
+    private func newestOfCheckedRecords() throws(RecordsError) -> Int64 {
         guard let codec = RecordCodec(rawValue: compression) else { throw unknownCodec }
-        try bytes.read { (raw) throws(RecordsError) in
+        return try bytes.read { (raw) throws(RecordsError) in
             let records = UnsafeRawBufferPointer(rebasing: raw[BatchField.headerBytes...])
             let bytesMax = codec == .none ? records.count : RecordLimits.decompressedBytesMax
             guard count <= bytesMax / RecordLimits.recordBytesMin else {
@@ -178,19 +199,26 @@ extension RecordBatchView {
                     "the record batch claims \(count) records in \(raw.count) bytes; encode the batch again")
             }
             var check = codec == .none ? RecordCheck(records) : RecordCheck(try RecordChunks(codec, records))
-            try check.run(count: count, baseTimestamp: baseTimestamp)
+            return try check.run(count: count, baseTimestamp: baseTimestamp)
         }
     }
 
     /// Validates a produced batch before it is stored: framing, checksum, attributes and records.
+    /// - Returns: the batch to store. If the header's max timestamp is not that of the records, it is a corrected copy.
     /// - Throws: ``RecordsError/Code/malformed`` or ``RecordsError/Code/checksum`` if bytes were lost or changed in
     ///   transit; another code if the content is invalid or not allowed.
     /// - Complexity: O(bytes), one pass of CRC-32C and one over the records.
     public static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
         let view = try RecordBatchView(validating: bytes)
         try view.checkAttributes()
-        try view.checkRecords()
-        return view
+        let newest = try view.newestOfCheckedRecords()
+        guard newest != view.maxTimestamp else { return view }
+        var corrected = bytes
+        corrected.withUnsafeMutableBytes { raw in
+            raw.putBigEndian(newest, at: BatchField.maxTimestamp)
+            raw.putBigEndian(UnsafeRawBufferPointer(raw).batchChecksum(), at: BatchField.checksum)
+        }
+        return try RecordBatchView(validating: corrected)
     }
 
     /// Rejects broker-only and unsupported attributes. Accepting them would imply guarantees that the broker lacks.
@@ -207,11 +235,11 @@ extension RecordBatchView {
             let bits = String(UInt16(bitPattern: attributes), radix: 16)
             throw refuse("the batch has attributes that are not known (0x\(bits))")
         }
-        guard producer.isIdempotent || producer == RecordBatch.Producer() else {
+        guard producer.isIdempotent || producer.id == -1 else {
             throw RecordsError(
                 .notAllowed,
                 "the batch carries the producer's id \(producer.id), epoch \(producer.epoch) and sequence "
-                    + "\(producer.baseSequence): either all three are -1, or none is negative")
+                    + "\(producer.baseSequence): either the id is -1, or none is negative")
         }
     }
 
