@@ -15,9 +15,8 @@ public final class Retention: Sendable {
 
     /// Cached batch timestamps of a partition, so that a segment is not scanned at every check.
     private struct KnownTimes {
-        /// The oldest segment's highest timestamp, or that of its last batch while that batch has not expired.
-        var oldest: (segment: SegmentedLog.Extent, time: Int64, isNewest: Bool)?
-        /// The first batch of the active segment, which begins at this offset.
+        var ages = SegmentAges()
+        /// The time of the first batch of the active segment, which begins at this offset.
         var active: (firstOffset: UInt64, time: Int64)?
     }
     private struct State {
@@ -52,13 +51,13 @@ public final class Retention: Sendable {
         }
         guard isDue, !isLooking.exchange(true, ordering: .acquiringAndReleasing) else { return }
         let isTaken = blocking.offer { [self] in
-            look(time: time)
+            look(now: now, time: time)
             isLooking.store(false, ordering: .releasing)
         }
         if !isTaken { isLooking.store(false, ordering: .releasing) }
     }
 
-    private func look(time: Int64) {
+    private func look(now: UInt64, time: Int64) {
         let known = state.withLock { $0.times }
         var held: [GroupID: KnownTimes] = [:]
         for partition in topics.partitions {
@@ -68,18 +67,21 @@ public final class Retention: Sendable {
             }
             var times = known[partition.group] ?? KnownTimes()
             let segments = partition.log.extents
-            removeRecords(of: partition, segments, topic.settingsInForce, &times, time: time)
+            times.ages.begin(segments, now: now, time: time)
+            removeRecords(of: partition, segments, topic.settingsInForce, &times.ages, time: time)
             closeSegment(of: partition, segments, topic.settingsInForce, &times, time: time)
             held[partition.group] = times
         }
-        state.withLock { $0.times = held }
+        state.withLock { state in
+            state.times = held
+            if held.values.contains(where: \.ages.isUnfinished) { state.nextLook = now }
+        }
     }
 
     /// If this node leads the partition, proposes to remove the records beyond the retention limits.
     private func removeRecords(
         of partition: Partition, _ segments: [SegmentedLog.Extent], _ settings: TopicSettings,
-        _ times: inout KnownTimes,
-        time: Int64
+        _ ages: inout SegmentAges, time: Int64
     ) {
         // A new leader learns first what is committed.
         guard let status = statuses.status(of: partition.group), status.role == .leader,
@@ -87,19 +89,8 @@ public final class Retention: Sendable {
         else { return }
         let policy = RetentionPolicy(settings)
         let (start, end) = (partition.logStartOffset, partition.highWatermark)
-        let first = policy.firstOffsetKept(of: segments, highWatermark: end, time: time) { segment in
-            if let (known, batchTime, isNewest) = times.oldest, known.firstOffset == segment.firstOffset,
-                isNewest && known.endOffset == segment.endOffset || !policy.isExpired(batchTime, at: time)
-            {
-                return batchTime
-            }
-            // One unexpired batch keeps the segment. The last batch is usually the newest, but producers' clocks differ
-            // and old records may be copied in among new ones, so scan all batches before removing any.
-            let last = Self.newestTime(of: segment, from: segment.endOffset - 1, in: partition.log)
-            let isOld = policy.isExpired(last, at: time)
-            let newest = isOld ? Self.newestTime(of: segment, from: segment.firstOffset, in: partition.log) : last
-            times.oldest = newest.map { (segment, $0, isOld) }
-            return newest
+        let first = policy.firstOffsetKept(of: segments, highWatermark: end, time: time) {
+            ages.time(of: $0, in: partition, policy)
         }
         guard let first, first > start else { return }
         // The part that the size limit alone would remove.
@@ -123,7 +114,9 @@ public final class Retention: Sendable {
         if partition.logStartOffset < active.endOffset {
             guard settings.segmentMilliseconds != nil else { return }
             if times.active?.firstOffset != active.firstOffset {
-                times.active = Self.firstTime(of: active, in: partition.log).map { (active.firstOffset, $0) }
+                times.active = Self.firstTime(of: active, in: partition.log, time: time).map {
+                    (active.firstOffset, $0)
+                }
             }
             let policy = RetentionPolicy(milliseconds: settings.segmentMilliseconds, bytes: nil)
             guard policy.isExpired(times.active?.time, at: time) else { return }
@@ -134,27 +127,13 @@ public final class Retention: Sendable {
         inbox.post(.run { $0.noteSegmentClosed(of: group) }, lane: .control)
     }
 
-    // MARK: batch timestamps (nil on a read error, which the log's readers report)
-
-    private static func newestTime(
-        of segment: SegmentedLog.Extent, from offset: UInt64, in log: SegmentedLog
-    ) -> Int64? {
-        var newest: Int64?
-        do throws(SegmentedLogError) {
-            try log.visitRecords(
-                from: offset, belowOffset: segment.endOffset, payloadBytes: RecordBatchView.headerBytes
-            ) { _, head in
-                newest = max(newest ?? -1, RecordBatchView.maxTimestamp(ofHead: head))
-            }
-        } catch {
-            return nil
+    /// The timestamp of a segment's first batch, or `time` if that does not count. Nil if the batch can't be read.
+    private static func firstTime(of segment: SegmentedLog.Extent, in log: SegmentedLog, time: Int64) -> Int64? {
+        var first: Int64?
+        log.visitBatches(in: segment.firstOffset..<segment.endOffset, bytesMax: 1) { batch, _ in
+            first = batch.newestTimestamp
+            return false
         }
-        return newest
-    }
-
-    private static func firstTime(of segment: SegmentedLog.Extent, in log: SegmentedLog) -> Int64? {
-        let frames = try? log.readOffsets(from: segment.firstOffset, belowOffset: segment.endOffset, maxBytes: 0)
-        guard let frames, !frames.isEmpty else { return nil }
-        return frames.payload(0).withUnsafeBytes { RecordBatchView.maxTimestamp(ofHead: $0) }
+        return first.map { SegmentAges.counts($0, arrival: time) ? $0 : time }
     }
 }
