@@ -1,7 +1,8 @@
-// Retention goes by the records' own timestamps, whatever their order and whatever their batch's header claims.
+// Retention and the search by time go by the records' own timestamps, whatever their order and their batch's header.
 import Broker
 import Cluster
 import Records
+import SegmentedLog
 import StrataNode
 import SuiteTraits
 import Testing
@@ -84,6 +85,18 @@ import Testing
         run.cluster.skippedMilliseconds += Self.hour
         run.wait(seconds: 12)
         #expect(try run.offsets == 3..<3)
+    }
+
+    @Test func aSearchSkipsOnlyOlderRecords() throws {
+        let run = try Run(["retention.ms": -1])
+        for time in [10, 30, 20] as [Int64] { try run.store(Self.batch([5, time], claiming: -1)) }
+        let broker = try run.node.broker
+        for (time, offset) in [(30, 0), (31, 6), (30, 0)] as [(Int64, UInt64)] {
+            let skipped = try run.cluster.answer {
+                broker.skipRecords(olderThan: time, topic: "t", partition: 0, from: 0, completion: $0)
+            }
+            #expect(skipped == .success(offset))
+        }
     }
 
     @Test(arguments: [farFuture, -1]) func recordsWithoutAUsableTimeAgeFromTheirArrival(timestamp: Int64) throws {

@@ -38,6 +38,7 @@ public final class Partition: Sendable {
     private let state: Mutex<State>
     /// Lets ``expire(now:)`` skip the lock when no consumer waits.
     private let hasWaiters = Atomic<Bool>(false)
+    private let times = Mutex(TimeIndex())
 
     /// Consumers that may wait at the end of one partition.
     public static let waitersMax = 4096
@@ -102,6 +103,23 @@ public final class Partition: Sendable {
         }
         counters.countConsumed(records: found.nextOffset - offset, bytes: found.bytes.count)
         return found
+    }
+
+    /// See ``TimeIndexService/skipRecords(olderThan:topic:partition:from:completion:)``. Blocks on the disk.
+    func skipRecords(olderThan time: Int64, from offset: UInt64) -> UInt64 {
+        let start = logStartOffset
+        let from = max(offset, start)
+        let (known, indexed) = times.withLock { index in
+            index.discard(before: start)
+            return (index.firstCandidate(from: from, at: time), index.endOffset)
+        }
+        if let known { return known }
+        log.visitBatches(in: indexed..<max(indexed, highWatermark), bytesMax: TimeIndex.bytesPerStep) { batch, end in
+            let newest = batch.newestTimestamp
+            times.withLock { $0.append(newest: newest, bytes: batch.bytes.count, end: end) }
+            return newest < time
+        }
+        return times.withLock { $0.firstCandidate(from: from, at: time) ?? max($0.endOffset, from) }
     }
 
     private func removed(_ offset: UInt64) -> RequestError {

@@ -346,6 +346,20 @@ public final class ReplicatedBroker: BrokerService {
     }
 }
 
+extension ReplicatedBroker: TimeIndexService {
+    package func skipRecords(
+        olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
+            // Without a replica nothing is skipped, and the search's next fetch gets the reason.
+            guard let local = topics.partition(group) else { return completion(.success(offset)) }
+            let isTaken = blocking.offer { completion(.success(local.skipRecords(olderThan: time, from: offset))) }
+            if !isTaken { completion(.failure(.tooManyReads)) }
+        }
+    }
+}
+
 extension BrokerLimits {
     /// Validates a record batch. Every batch must pass this check before it is proposed.
     /// - Returns: the number of records.

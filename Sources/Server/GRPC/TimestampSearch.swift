@@ -1,5 +1,5 @@
-// Finds the offset for a timestamp by binary search: about twenty fetches for a million batches. It assumes that batch
-// timestamps ascend. If producers' clocks differ, the result may be early or late by that difference.
+// Finds the offset for a timestamp. Timestamps come in any order, so it reads the records from the start of the log,
+// except for the parts that the broker's index rules out.
 import Broker
 import Cluster
 import FrontEndKit
@@ -12,44 +12,56 @@ struct TimestampSearch {
     /// Names the partition and the time.
     let request: Strata_V1_ConsumeRequest
 
+    private static let fetchBytes = 1024 * 1024
+
     /// Returns the offset of the first record at or after the requested time; the high watermark if there is none.
     func offset(in offsets: PartitionOffsets, until end: StreamEnd) async throws -> UInt64 {
-        // Everything below `low` is older; the batch at `high`, if it was seen, is not.
-        var (low, high) = (offsets.logStartOffset, offsets.highWatermark)
-        var found: RecordBatchView?
-        while low < high {
-            let batch = try await batch(at: low + (high - low) / 2, until: end)
-            if batch.maxTimestamp < request.timestampMs {
-                low = max(batch.endOffset, low + 1)
-            } else {
-                found = batch
-                high = min(UInt64(clamping: batch.baseOffset), high - 1)
+        var next = offsets.logStartOffset
+        while next < offsets.highWatermark {
+            let candidate = try await skip(from: next, until: end)
+            guard candidate == next else {
+                next = candidate
+                continue
+            }
+            for batch in try await batches(at: next, until: end) {
+                if let found = firstOffset(in: batch, from: next) { return min(found, offsets.highWatermark) }
+                next = max(batch.endOffset, next + 1)
             }
         }
-        guard let found else { return offsets.highWatermark }
-        return max(firstOffset(in: found), offsets.logStartOffset)
+        return offsets.highWatermark
     }
 
-    private func batch(at offset: UInt64, until end: StreamEnd) async throws -> RecordBatchView {
+    private func skip(from offset: UInt64, until end: StreamEnd) async throws -> UInt64 {
+        guard let index = broker as? any TimeIndexService else { return offset }
+        return try await pending.run(.read, until: end) {
+            index.skipRecords(
+                olderThan: request.timestampMs, topic: request.topic, partition: request.partition, from: offset,
+                completion: $0)
+        }.orStatus()
+    }
+
+    /// Returns at least one batch.
+    private func batches(at offset: UInt64, until end: StreamEnd) async throws -> [RecordBatchView] {
         let fetched = try await pending.run(.read, until: end) {
             broker.fetch(
-                topic: request.topic, partition: request.partition, offset: offset, maxBytes: 1, waitMilliseconds: 0,
-                from: request.allowFollower ? .any : .leader, completion: $0)
+                topic: request.topic, partition: request.partition, offset: offset, maxBytes: Self.fetchBytes,
+                waitMilliseconds: 0, from: request.allowFollower ? .any : .leader, completion: $0)
         }.orStatus()
-        guard let batch = RecordBatchView.split(fetched.bytes).batches.first else {
+        let batches = RecordBatchView.split(fetched.bytes).batches
+        guard !batches.isEmpty else {
             let name = "\(request.topic)-\(request.partition)"
             throw RequestError.storage("the record batch at offset \(offset) of \(name) can't be read").status
         }
-        return batch
+        return batches
     }
 
-    /// Returns the batch's first offset at or after the requested time, or its base offset if it can't be read.
-    private func firstOffset(in batch: RecordBatchView) -> UInt64 {
-        let start = UInt64(clamping: batch.baseOffset)
+    /// Returns the batch's first offset from `start` on that is not too old; `start` if only its header can be read.
+    private func firstOffset(in batch: RecordBatchView, from start: UInt64) -> UInt64? {
+        guard batch.newestTimestamp >= request.timestampMs else { return nil }
         guard var reader = try? batch.reader() else { return start }
         while let record = try? reader.next() {
-            if record.timestamp >= request.timestampMs { return record.offset }
+            if record.offset >= start, record.timestamp >= request.timestampMs { return record.offset }
         }
-        return start
+        return nil
     }
 }

@@ -68,7 +68,7 @@ package final class NodeRuntime: Sendable {
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
         var keyValue: any KeyValueService
-        var broker: any BrokerService
+        var broker: any BrokerService & TimeIndexService
         package var topics: any TopicAdministration
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration

@@ -157,6 +157,17 @@ extension ServiceGate: BrokerService {
     }
 }
 
+extension ServiceGate: TimeIndexService {
+    package func skipRecords(
+        olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.broker.skipRecords(
+            olderThan: time, topic: topic, partition: partition, from: offset, completion: completion)
+    }
+}
+
 extension ServiceGate: TopicAdministration {
     package func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         guard let current else { return completion(.failure(notYet)) }

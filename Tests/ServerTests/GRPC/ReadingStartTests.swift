@@ -12,8 +12,11 @@ import Testing
 @Suite(.exclusive) struct ReadingStartTests {
     private typealias Client = Strata_V1_LogBroker.Client<LoopbackTransport>
 
-    /// Ten batches of three records; the record at offset n has the time 100 + 10 n.
-    private func withRecords(_ body: @escaping @Sendable (Client) async throws -> Void) async throws {
+    /// Ten batches of three records. By default, the record at offset n has the time 100 + 10 n.
+    private func withRecords(
+        time: @escaping @Sendable (Int64) -> Int64 = { 100 + 10 * $0 },
+        _ body: @escaping @Sendable (Client) async throws -> Void
+    ) async throws {
         let broker = FakeBroker()
         try await withGRPCServices(broker) { port in
             try await withLoopbackClient(port: port) { client in
@@ -21,7 +24,7 @@ import Testing
                 _ = try await client.createTopic(.with { $0.name = "events" })
                 for first in stride(from: 0, to: 30 as Int64, by: 3) {
                     var batch = RecordBatch()
-                    for offset in first..<first + 3 { batch.append(key: nil, value: [], timestamp: 100 + 10 * offset) }
+                    for offset in first..<first + 3 { batch.append(key: nil, value: [], timestamp: time(offset)) }
                     broker.store(batch.encoded(), count: 3, in: "events")
                 }
                 try await body(client)
@@ -60,6 +63,19 @@ import Testing
                 $0.timestampMs = time
             }
             #expect(message?.startOffset == offset)
+        }
+    }
+
+    @Test func timesMayComeInAnyOrder() async throws {
+        let times: [Int64] = (0..<30).map { $0 == 4 ? 500 : $0 == 25 ? 900 : 100 - $0 }
+        try await withRecords(time: { times[Int($0)] }) { client in
+            for (time, offset) in [(90, 0), (101, 4), (501, 25), (901, 30)] as [(Int64, UInt64)] {
+                let message = try await Self.begin(client) {
+                    $0.startFrom = .startTimestamp
+                    $0.timestampMs = time
+                }
+                #expect(message?.startOffset == offset)
+            }
         }
     }
 

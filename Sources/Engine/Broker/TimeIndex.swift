@@ -1,0 +1,56 @@
+// Lets a search by time skip the parts of a log that hold only older records. Timestamps come in any order, so the
+// search can't bisect. The index is in memory, and searches build it from the start of the log as far as they get.
+package import Cluster
+import Records
+
+/// A broker that can shorten a search by time.
+package protocol TimeIndexService: Sendable {
+    /// Completes with an offset from `offset` on, such that all records between the two are older than `time`.
+    ///
+    /// One call reads a bounded part of the log. Ask again until the offset stays the same, and then read the records.
+    func skipRecords(
+        olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
+}
+
+/// The newest timestamp of each span of a log, without gaps from the log's start to ``endOffset``.
+struct TimeIndex {
+    /// The size at which a span is full.
+    static let spanBytes = 4 * 1024 * 1024
+    /// The bytes that one step of a search adds to the index.
+    static let bytesPerStep = 32 * 1024 * 1024
+
+    private struct Span {
+        var offsets: Range<UInt64>
+        var newest: Int64
+        var bytes: Int
+    }
+
+    private var spans: [Span] = []
+    /// The first offset that the index does not cover.
+    private(set) var endOffset: UInt64 = 0
+
+    /// Forgets the records before the log's start.
+    mutating func discard(before start: UInt64) {
+        spans.removeFirst(spans.prefix { $0.offsets.upperBound <= start }.count)
+        endOffset = max(endOffset, start)
+    }
+
+    /// Adds the next batch, which ends at `end`. Ignores a batch that another search has added.
+    mutating func append(newest: Int64, bytes: Int, end: UInt64) {
+        guard end > endOffset else { return }
+        var span = Span(offsets: endOffset..<end, newest: newest, bytes: bytes)
+        if let last = spans.last, last.bytes < Self.spanBytes {
+            spans.removeLast()
+            span = Span(
+                offsets: last.offsets.lowerBound..<end, newest: max(last.newest, newest), bytes: last.bytes + bytes)
+        }
+        spans.append(span)
+        endOffset = end
+    }
+
+    /// The first indexed offset from `offset` on whose span has a record at `time` or later.
+    func firstCandidate(from offset: UInt64, at time: Int64) -> UInt64? {
+        spans.first { $0.offsets.upperBound > offset && $0.newest >= time }.map { max($0.offsets.lowerBound, offset) }
+    }
+}
