@@ -206,7 +206,8 @@ public protocol BrokerService: AnyObject, Sendable {
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 
     /// Reads committed batches from an offset. At the end of the log it waits up to `waitMilliseconds` for more, then
-    /// answers empty. `offset` above the high watermark or below the log start is `offsetOutOfRange`.
+    /// answers empty. `offset` above the high watermark or below the log start is `offsetOutOfRange`. An empty
+    /// answer proves that the log ends there only if the fetch did not wait.
     func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
@@ -222,15 +223,17 @@ public protocol BrokerService: AnyObject, Sendable {
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 
-    /// Returns metadata, after catching up with the controller if topics may be missing.
+    /// Returns metadata that is no older than the call, for the named topics or, with an empty list, for all.
     ///
-    /// The answer includes each topic named in `topics` that was created before the call. With an empty list, it is no
-    /// older than this node's start. Fails with `unavailable` if the node can't catch up within `waitMilliseconds`.
+    /// The node names itself as a partition's leader only if a majority confirms that. Fails with `unavailable` if it
+    /// can't catch up with the controller within `waitMilliseconds` (0: a default), unless it knows all named topics
+    /// and is the confirmed leader of one of their partitions.
     func describe(
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void)
 
-    /// Returns the readable offsets of a partition. A follower answers `notLeader`.
+    /// Returns the readable offsets of a partition, which cover every batch that a majority acknowledged before the
+    /// call. A follower answers `notLeader`.
     func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void)

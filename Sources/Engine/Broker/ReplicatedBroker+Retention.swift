@@ -23,24 +23,31 @@ extension ReplicatedBroker {
         locate(topic, number, patience: Self.confirmationPatience, completion) { [self] group in
             do throws(RequestError) {
                 let partition = try readable(group, topic, number, from: .leader)
-                let end = partition.highWatermark
-                guard offset <= end else {
-                    throw .invalid(
-                        .offsetOutOfRange,
-                        "\(topic)-\(number) ends at offset \(end), so nothing can be removed before \(offset); "
-                            + "give \(end) to remove all its records")
-                }
-                let (start, segments) = (partition.logStartOffset, partition.log.extents)
-                guard offset > start else { return completion(.success(start)) }
-                PrefixTrim(offset: offset).propose(to: group, through: inbox) { [removals = topics.removals] result in
-                    if case .success = result {
-                        removals.count(.request, in: partition, from: start, to: offset, of: segments)
-                    }
-                    completion(result.map { partition.logStartOffset })
+                confirmEnd(of: partition, from: .leader, completion) { [self] in
+                    deleteRecords(of: $0, before: offset, completion)
                 }
             } catch {
                 completion(.failure(error))
             }
+        }
+    }
+
+    private func deleteRecords(
+        of partition: Partition, before offset: UInt64,
+        _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        let (start, end) = (partition.logStartOffset, partition.highWatermark)
+        guard offset <= end else {
+            let why =
+                "\(partition.title) ends at offset \(end), so nothing can be removed before \(offset); "
+                + "give \(end) to remove all its records"
+            return completion(.failure(.invalid(.offsetOutOfRange, why)))
+        }
+        guard offset > start else { return completion(.success(start)) }
+        let (segments, removals) = (partition.log.extents, topics.removals)
+        PrefixTrim(offset: offset).propose(to: partition.group, through: inbox) { result in
+            if case .success = result { removals.count(.request, in: partition, from: start, to: offset, of: segments) }
+            completion(result.map { partition.logStartOffset })
         }
     }
 }

@@ -144,12 +144,11 @@ extension ReplicatedBroker: TopicAdministration {
         }
     }
 
-    /// Finds a topic that may have been created an instant ago.
+    /// Finds the topic that has this name now. Another node may have just created it, or replaced an older one.
     private func find<Value: Sendable>(
         _ name: String, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (TopicRecord) -> Void
     ) {
-        if let topic = topics.record(name) { return found(topic) }
         catchUp(patience: Self.confirmationPatience) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             if let topic = topics.record(name) { return found(topic) }

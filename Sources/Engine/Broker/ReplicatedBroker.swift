@@ -3,7 +3,6 @@
 public import Cluster
 import Raft
 import Records
-import Synchronization
 
 /// The broker service of one node, with a Raft group for each partition.
 public final class ReplicatedBroker: BrokerService {
@@ -23,11 +22,11 @@ public final class ReplicatedBroker: BrokerService {
     /// The monitor of this node's free disk space.
     public let disk: DiskWatermark
     let producerIDs: ProducerIDs
-    /// True once this node has caught up with the controller since startup, so its topic list is no older than that.
-    private let hasCaughtUp = Atomic<Bool>(false)
 
-    /// How long a reader waits to learn whether a topic exists, in nanoseconds.
+    /// How long a reader waits to learn whether a topic exists, or where a log ends, in nanoseconds.
     static let confirmationPatience = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
+    /// How long a read that accepts any replica waits to learn where a log ends. It then gets the replica's own end.
+    private static let replicaPatience: UInt64 = 500_000_000
 
     /// Creates the broker of a node. Disk reads run on `blocking`; `clock` returns monotonic nanoseconds.
     public init(
@@ -164,7 +163,14 @@ public final class ReplicatedBroker: BrokerService {
         locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: replica, offset: offset)
-                fetch(local, offset, maxBytes, waitMilliseconds, completion)
+                let end = local.highWatermark
+                if offset < end || offset == end && waitMilliseconds > 0 {
+                    return fetch(local, offset, maxBytes, waitMilliseconds, completion)
+                }
+                // "Nothing more" and "out of range" both name the end of the log.
+                confirmEnd(of: local, from: replica, offset: offset, completion) { [self] in
+                    fetch($0, offset, maxBytes, waitMilliseconds, completion)
+                }
             } catch {
                 completion(.failure(error))
             }
@@ -214,50 +220,89 @@ public final class ReplicatedBroker: BrokerService {
         locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: replica)
-                var offsets = PartitionOffsets(
-                    logStartOffset: local.logStartOffset, highWatermark: local.highWatermark)
-                offsets.partitionID = group.rawValue
-                completion(.success(offsets))
+                confirmEnd(of: local, from: replica, completion) {
+                    var offsets = PartitionOffsets(logStartOffset: $0.logStartOffset, highWatermark: $0.highWatermark)
+                    offsets.partitionID = group.rawValue
+                    completion(.success(offsets))
+                }
             } catch {
                 completion(.failure(error))
             }
         }
     }
 
-    /// Returns the cluster's metadata, after catching up with the controller if topics may be missing.
+    /// Passes a readable partition to `found` once its high watermark covers every batch acknowledged before the call.
+    ///
+    /// A leader that was frozen or cut off does not know yet that it has a successor, so a majority must confirm it
+    /// (ReadIndex). A read from any replica goes on without that, unless `offset` is beyond the replica's end.
+    func confirmEnd<Value: Sendable>(
+        of local: Partition, from replica: ReadReplica, offset: UInt64 = 0,
+        _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ found: @escaping @Sendable (Partition) -> Void
+    ) {
+        let patience = replica == .any ? Self.replicaPatience : Self.confirmationPatience
+        let read = ReadRequest(patience: patience) { [self] result in
+            do throws(RequestError) {
+                let local = try readable(local.group, local.topic, local.number, from: replica, offset: offset)
+                if case .failure = result, replica == .leader || offset > local.highWatermark {
+                    throw .unavailable("\(member.name) could not confirm that it still leads \(local.title); try again")
+                }
+                found(local)
+            } catch {
+                completion(.failure(error))
+            }
+        }
+        inbox.post(.read(local.group, read))
+    }
+
+    /// Returns the cluster's metadata, once a majority has confirmed the topics and this node's leaderships.
     public func describe(
         topics names: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
     ) {
-        let isKnown = names.allSatisfy { topics.record($0) != nil }
-        if isKnown, !names.isEmpty || hasCaughtUp.load(ordering: .acquiring) { return completion(.success(describe())) }
-        catchUp(patience: UInt64(waitMilliseconds) * 1_000_000) { [self] result in
-            completion(result.map { describe() })
+        let named = names.isEmpty ? topics.records : Set(names).sorted().compactMap { topics.record($0) }
+        let led = named.filter { !$0.isInternal }.flatMap(\.partitions).map(\.group)
+            .filter { statuses.status(of: $0)?.role == .leader }
+        let isKnown = !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
+        let patience = waitMilliseconds == 0 ? Self.confirmationPatience : UInt64(waitMilliseconds) * 1_000_000
+        inbox.confirm([.controller] + led, patience: patience) { [self] confirmed in
+            // A partition that keeps its majority while the controller has none must stay reachable.
+            guard confirmed.contains(.controller) || isKnown && !confirmed.isEmpty else {
+                return completion(.failure(notCaughtUp))
+            }
+            completion(.success(describe(isConfirmed: confirmed.contains)))
         }
     }
 
     /// Returns this node's current metadata without waiting.
-    public func describe() -> ClusterDescription {
+    public func describe() -> ClusterDescription { describe { _ in true } }
+
+    /// - Parameter isConfirmed: whether this node may name itself as a group's leader, and so vouch for its offsets.
+    private func describe(isConfirmed: (GroupID) -> Bool) -> ClusterDescription {
         let topics = topics.records.map { record in
             TopicDescription(
                 name: record.name, id: record.id, replicationFactor: record.replicationFactor,
                 settings: record.settingsInForce,
-                partitions: (0..<record.partitionCount).map { describe($0, of: record) })
+                partitions: (0..<record.partitionCount).map { describe($0, of: record, isConfirmed) })
         }
         return ClusterDescription(
             clusterID: clusterID, members: members.current.members.map(\.member.memberAddress),
             controller: leader(of: .controller), topics: topics)
     }
 
-    private func describe(_ number: UInt32, of topic: TopicRecord) -> PartitionDescription {
+    private func describe(
+        _ number: UInt32, of topic: TopicRecord, _ isConfirmed: (GroupID) -> Bool
+    ) -> PartitionDescription {
         let record = topic.partitions[Int(number)]
         let (local, status) = (topics.partition(record.group), statuses.status(of: record.group))
-        // Don't report a leader that can't serve yet: its high watermark may be stale.
-        let isNew = status.map { $0.role == .leader && !topic.isInternal && local?.appliedTerm != $0.term } ?? false
+        // Don't report this node as a leader if it can't serve yet or may be deposed: its high watermark may be stale.
+        let isDoubtful =
+            status?.role == .leader && !topic.isInternal
+            && (local?.appliedTerm != status?.term || !isConfirmed(record.group))
         let all = members.current
         let replicas = topic.isEverywhere ? all.members.map(\.member.id) : record.replicas
         return PartitionDescription(
-            partition: number, leader: isNew ? nil : leader(of: record.group), term: status?.term ?? 0,
+            partition: number, leader: isDoubtful ? nil : leader(of: record.group), term: status?.term ?? 0,
             replicas: replicas.map { all.member($0)?.member.name ?? "\($0)" },
             logStartOffset: local?.logStartOffset ?? 0, highWatermark: local?.highWatermark ?? 0,
             problem: statuses.outage(of: record.group)?.reason)
@@ -302,21 +347,15 @@ public final class ReplicatedBroker: BrokerService {
     /// Waits until this node has applied everything that the controller had committed when it was asked.
     func catchUp(patience: UInt64, _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         let read = ReadRequest(.confirmed, patience: patience) { [self] result in
-            switch result {
-            case .success:
-                hasCaughtUp.store(true, ordering: .releasing)
-                completion(.success(()))
-            case .failure:
-                if let outage = statuses.outage(of: .controller) { return completion(.failure(outage.error)) }
-                completion(
-                    .failure(
-                        .unavailable(
-                            "\(member.name) is not ready: it could not confirm in time which topics there are; try "
-                                + "again"
-                        )))
-            }
+            completion(result.mapError { _ in notCaughtUp })
         }
         inbox.post(.read(.controller, read))
+    }
+
+    private var notCaughtUp: RequestError {
+        statuses.outage(of: .controller)?.error
+            ?? .unavailable(
+                "\(member.name) is not ready: it could not confirm in time which topics there are; try again")
     }
 
     /// Returns the partition if this node may serve the read. A leader must have applied an entry of its own term, so

@@ -70,7 +70,7 @@ package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
     }
 
     /// Returns this node's view of the cluster, with only the topics for which the caller has a permission. Fails with
-    /// UNAVAILABLE while a starting node doesn't know the topics yet.
+    /// UNAVAILABLE if the node can't confirm that its view is current.
     private func describe(_ topics: [String]) async throws -> ClusterDescription {
         var cluster = try await pending.run(.read) {
             broker.describe(topics: topics, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
