@@ -1,4 +1,5 @@
-// Columns of text for a terminal: each as wide as its widest cell, long cells cut, so that a line stays a line.
+// Columns of text for a terminal: each as wide as its widest cell, long cells cut and control characters escaped, so
+// that a line stays a line.
 
 /// A table with a line of headings, made of plain text.
 package struct TextTable: Sendable {
@@ -17,7 +18,7 @@ package struct TextTable: Sendable {
     }
 
     package mutating func add(_ row: [String]) {
-        let cells = row.map { cell in
+        let cells = row.map(\.printable).map { cell in
             cell.count > Self.cellCharactersMax ? cell.prefix(Self.cellCharactersMax - 1) + "…" : cell
         }
         for (position, cell) in cells.enumerated() where position < widths.count {

@@ -2,6 +2,7 @@
 // replica that lost all its files would look new and would start without its vote and log. The checksummed file is
 // replaced atomically before a new group may run. A name is removed only when the node deletes the replica, or when an
 // operator accepts that the controller has lost it. Blocks.
+import Base
 import CEngine
 import Cluster
 public import FileIO
@@ -96,7 +97,7 @@ public final class GroupRegistry: Sendable {
                 + "would be taken "
                 + "for a new one; restore it from a backup of this node, or, if no other file is missing, write it "
                 + "anew "
-                + "with: Server storage repair --registry --data \(directory)")
+                + "with: Server storage repair --registry --data \(directory.shellWord)")
     }
 
     private static func statesNames(

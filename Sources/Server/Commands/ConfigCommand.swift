@@ -53,7 +53,7 @@ package struct ConfigCommand: AsyncParsableCommand {
             abstract: "Prints Docs/Configuration.md, which is made from the table of settings.")
 
         func run() async throws {
-            StandardOutput.write(ConfigurationReference.page)
+            StandardOutput.write(page: ConfigurationReference.page)
         }
     }
 

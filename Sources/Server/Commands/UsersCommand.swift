@@ -162,7 +162,7 @@ package struct UsersCommand: AsyncParsableCommand {
             let made: TokenDocument = try await HTTPCall(endpoint: options.endpoint, security: options.security).send(
                 "POST", "/users/\(checked(name))/tokens", body: JSONEncoder().encode(Body(seconds: seconds)))
             StandardOutput.write(made.token ?? "")
-            StandardError.write("made token \(made.id) for \(name); expires: \(expiry(of: made))\n")
+            StandardError.write(line: "made token \(made.id) for \(name); expires: \(expiry(of: made))")
         }
     }
 

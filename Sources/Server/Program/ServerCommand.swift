@@ -27,20 +27,24 @@ package struct ServerCommand: AsyncParsableCommand {
             try await run(CommandLine.arguments.dropFirst())
             try StandardOutput.check()
         } catch let error as CommandError {
-            StandardError.write("Server: \(error.description)\n")
+            StandardError.write(line: "Server: \(error.description)")
             Foundation.exit(error.kind.exitStatus)
         } catch let error as ServerError {
-            StandardError.write("Server: \(error.description)\n")
+            StandardError.write(line: "Server: \(error.description)")
             Foundation.exit(1)
         } catch {
-            exit(withError: error)
+            // ArgumentParser quotes the arguments that it refuses.
+            for line in fullMessage(for: error).split(separator: "\n", omittingEmptySubsequences: false) {
+                StandardError.write(line: String(line))
+            }
+            Foundation.exit(exitCode(for: error).rawValue)
         }
     }
 
     private static func run(_ typed: ArraySlice<String>) async throws {
         let arguments = SingleDash.normalise(Array(typed), for: Self.self)
         if ["--help", "-h", "help"].contains(where: { [$0] == arguments }) {
-            StandardOutput.write(help)
+            StandardOutput.write(page: help)
             return
         }
         do {
@@ -52,7 +56,7 @@ package struct ServerCommand: AsyncParsableCommand {
             }
         } catch let error where exitCode(for: error) == .success {
             // ArgumentParser throws the help and the version as errors.
-            StandardOutput.write(fullMessage(for: error))
+            StandardOutput.write(page: fullMessage(for: error))
         }
     }
 

@@ -53,7 +53,7 @@ package final class FatalSignal: Sendable {
 
     /// Prints the error as `main()` does, and exits immediately.
     private static let endProcess: @Sendable (ServerError) -> Void = { error in
-        StandardError.write("Server: \(error.description)\n")
+        StandardError.write(line: "Server: \(error.description)")
         _exit(1)
     }
 }

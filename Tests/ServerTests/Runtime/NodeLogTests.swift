@@ -36,6 +36,21 @@ final class LoggedLines: Sendable {
         #expect(time.wholeMatch(of: /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/) != nil, "\(time)")
     }
 
+    @Test func aClientsTextForgesNoLine() throws {
+        let text = "a\nb\u{9b}\u{202e}"
+        let event = NodeLogHandler.printable(
+            LogEvent(
+                level: .info, message: "\(text)", metadata: ["user": "\(text)"], source: nil, file: "", function: "",
+                line: 0))
+        let escaped = #"a\nb\u{9b}\u{202e}"#
+        #expect(event.message.description == escaped && event.metadata == ["user": "\(escaped)"])
+        let lines = LoggedLines()
+        logger(lines, LogLevelControl(.info)).info("\(text)")
+        let line = try #require(lines.all.first)
+        #expect(line.utf8.allSatisfy { $0 < 0x80 })
+        #expect(try JSONDecoder().decode([String: String].self, from: Data(line.utf8))["message"] == text)
+    }
+
     @Test func oneLevelHoldsForAllLoggers() {
         let (lines, level) = (LoggedLines(), LogLevelControl(.info))
         let first = logger(lines, level)

@@ -1,5 +1,6 @@
 // The node's log: one line per event on standard error, as text or JSON. All loggers share one level, which can change
 // at run time. A disabled line costs one atomic load; its message is never built.
+import Base
 import Foundation
 package import Logging
 import Synchronization
@@ -37,7 +38,7 @@ package struct NodeLogHandler: LogHandler {
     /// `write` receives each JSON line, including its line feed.
     package init(
         label: String, format: LogFormat, control: LogLevelControl,
-        write: @escaping @Sendable (String) -> Void = StandardError.write
+        write: @escaping @Sendable (String) -> Void = StandardError.write(_:)
     ) {
         self.control = control
         self.format = format
@@ -69,9 +70,23 @@ package struct NodeLogHandler: LogHandler {
 
     package func log(event: LogEvent) {
         switch format {
-        case .text: text.log(event: event)
+        case .text: text.log(event: Self.printable(event))
         case .json: write(json(event))
         }
+    }
+
+    /// Escapes the control characters in an event. Its texts may quote clients, which must not be able to forge a line.
+    static func printable(_ event: LogEvent) -> LogEvent {
+        var metadata = event.metadata ?? [:]
+        if let error = event.error {
+            metadata["error.message"] = "\(error)"
+            metadata["error.type"] = "\(String(reflecting: type(of: error)))"
+        }
+        var printable = event
+        printable.message = "\(event.message.description.printable)"
+        printable.metadata = metadata.mapValues { .string("\($0)".printable) }
+        printable.error = nil
+        return printable
     }
 
     /// Formats an event as one line of JSON. Metadata values become top-level strings. A key that collides with a
@@ -89,6 +104,6 @@ package struct NodeLogHandler: LogHandler {
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         // A dictionary of texts can always be encoded.
         let line = (try? encoder.encode(fields)).map { String(decoding: $0, as: UTF8.self) } ?? "{}"
-        return line + "\n"
+        return line.printableJSON + "\n"
     }
 }

@@ -105,9 +105,15 @@ package enum StandardOutput {
         return false
     }
 
+    /// Writes one line of text. It may quote users and other nodes, so its control characters are escaped.
     @discardableResult
     package static func write(_ line: String) -> Bool {
-        write(Array(line.utf8))
+        write(Array(line.printable.utf8))
+    }
+
+    /// Writes several lines of the program's own text, such as its help.
+    package static func write(page: String) {
+        write(Array(page.utf8))
     }
 
     package static func write(_ table: TextTable) {
@@ -141,6 +147,12 @@ package enum StandardOutput {
 /// Writes to standard error and ignores failures. Foundation's `FileHandle` would crash the process instead, for
 /// example when the log's disk is full.
 package enum StandardError {
+    /// Writes one line of text, with its control characters escaped.
+    package static func write(line: String) {
+        write(line.printable + "\n")
+    }
+
+    /// Writes the text as it is.
     package static func write(_ text: String) {
         _ = StandardOutput.write(Array(text.utf8), to: STDERR_FILENO)
     }

@@ -14,7 +14,7 @@ function element(name, attributes, ...children) {
     ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
   node.classList.add(...classes.filter(Boolean));
   for (const [key, value] of Object.entries(attributes)) node.setAttribute(key, value);
-  node.append(...children.flat(3).filter(child => child || child === 0));
+  node.append(...children.flat(3).filter(child => child || child === 0).map(visible));
   return node;
 }
 const box = (name, ...children) => element(name, {}, ...children);
@@ -41,10 +41,11 @@ function size(bytes) {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(bytes, 1)) / 10));
   return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 }
-// Makes control characters and direction marks visible, so that they cannot disguise a key.
-const visible = text => text.replace(/[\p{Cc}\p{Cf}]/gu, found => `\\u{${found.codePointAt(0).toString(16)}}`);
+// Makes control characters and direction marks visible, so that they cannot disguise a key or a name.
+const visible = child => typeof child !== 'string' ? child
+  : child.replace(/[\p{Cc}\p{Cf}]/gu, found => `\\u{${found.codePointAt(0).toString(16)}}`);
 const bytesOf = (entry, field) => field in entry
-  ? box('code', visible(entry[field])) : [badge('base64'), box('code', entry[field + 'Base64'])];
+  ? box('code', entry[field]) : [badge('base64'), box('code', entry[field + 'Base64'])];
 
 const badge = (text, tone = '') => box(`span.badge.${tone}`, text);
 const banner = (tone, title, text) => box(`p.alert.${tone}`, box('strong', title, ': '), text);
@@ -174,8 +175,9 @@ function groupsView() {
   return table('Consumer groups',
     list?.isComplete === false ? 'This list is not complete; see Server groups list.' : 'Lag counts unread records.',
     ['Name', 'State', '#Members', '#Partitions', '#Lag'],
-    list?.groups.map(group => [visible(group.name), badge(group.state, group.state === 'Stable' ? 'good' : ''),
-      count(group.members), count(group.partitions), (group.unseen ? 'at least ' : '') + count(group.lag)]),
+    list?.groups.map(group => [group.name, badge(group.state, group.state === 'Stable' ? 'good' : ''),
+      count(group.members), count(group.partitions),
+      group.lag == null ? 'unknown' : (group.unseen ? 'at least ' : '') + count(group.lag)]),
     'There is no consumer group that you may see.');
 }
 

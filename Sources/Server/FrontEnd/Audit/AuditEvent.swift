@@ -1,6 +1,7 @@
 // One line of the audit log: who did or tried what, from where, and how it ended. Clients choose parts of it, so each
 // field is cut to a bound and escaped. An event must never hold a password, a token or a value.
 import AccessControl
+import Base
 import Cluster
 import Foundation
 import GRPCCore
@@ -65,7 +66,7 @@ package struct AuditEvent: Sendable {
         text.write("resource", resource)
         text.write("outcome", outcome)
         if !detail.isEmpty { text.write("detail", detail) }
-        return Array(text.finished().readableBytesView) + [UInt8(ascii: "\n")]
+        return Array(String(buffer: text.finished()).printableJSON.utf8) + [UInt8(ascii: "\n")]
     }
 }
 
