@@ -10,14 +10,19 @@ public struct PartitionInfo: Hashable, Sendable {
     public var leader: String?
     /// Names of the members that should hold it, the preferred leader first.
     public var replicas: [String]
-    /// First offset that the answering server still keeps; 0 if it has no replica.
+    /// First offset that the answering server still keeps; 0 if it has no replica. Prefer ``offsets``.
     public var logStartOffset: UInt64
-    /// First offset that the answering server does not know to be committed; 0 if it has no replica.
+    /// First offset that the answering server does not know to be committed; 0 if it has no replica. Prefer
+    /// ``offsets``.
     public var highWatermark: UInt64
     /// Why the answering server's replica is out of service; nil if it is not.
     public var problem: String?
-    /// The description comes from the leader, so the offsets are current.
-    var isFromLeader: Bool
+    /// The offsets that can be read, as the leader gave them. Nil means unknown: the leader did not answer.
+    ///
+    /// ``StrataClient/describeTopics(_:)`` asks the leaders.
+    public var offsets: Range<UInt64>?
+
+    var isFromLeader: Bool { offsets != nil }
 }
 
 /// A topic as a server described it.
@@ -92,11 +97,12 @@ extension StrataClient {
 
     /// Returns the same topics as ``StrataClient/topics(_:)``, with each partition described by its leader.
     ///
-    /// It waits for elections in progress. When the request's time is nearly up, it returns without those leaders.
+    /// It waits for elections in progress. When the request's time is nearly up, it returns without those leaders, and
+    /// their partitions have no ``PartitionInfo/offsets``.
     public func describeTopics(_ names: [String] = []) async throws(ClientError) -> [TopicInfo] {
         let deadline = newDeadline
+        var described = try await topics(names, until: deadline)
         while true {
-            var described = try await topics(names, until: deadline)
             let leaders = Set(described.flatMap(\.partitions).filter { !$0.isFromLeader }.compactMap(\.leader))
             for leader in leaders.sorted() {
                 guard let seen = try? await topics(names, first: leader, until: deadline) else { continue }
@@ -105,6 +111,14 @@ extension StrataClient {
             let isComplete = described.allSatisfy { $0.partitions.allSatisfy(\.isFromLeader) }
             if isComplete || clock.now + options.retryPause * 4 >= deadline { return described }
             try? await clock.sleep(for: options.retryPause * 4)
+            do throws(ClientError) {
+                let earlier = described
+                described = try await topics(names, until: deadline)
+                Self.take(earlier, into: &described)
+            } catch {
+                guard clock.now + options.retryPause * 4 >= deadline else { throw error }
+                return described
+            }
         }
     }
 
@@ -155,8 +169,15 @@ extension StrataClient {
                     partition: partition.partition, leader: leader,
                     replicas: partition.replicas,
                     logStartOffset: partition.logStartOffset, highWatermark: partition.highWatermark,
-                    problem: partition.problem.isEmpty ? nil : partition.problem, isFromLeader: leader == asked)
+                    problem: partition.problem.isEmpty ? nil : partition.problem,
+                    offsets: offsets(of: partition, isFromLeader: leader == asked))
             })
+    }
+
+    /// Older servers don't send `offsets`. Their other two fields hold if the server names itself as the leader.
+    private static func offsets(of partition: Strata_V1_PartitionMetadata, isFromLeader: Bool) -> Range<UInt64>? {
+        if partition.hasOffsets { return min(partition.offsets.start, partition.offsets.end)..<partition.offsets.end }
+        return isFromLeader ? min(partition.logStartOffset, partition.highWatermark)..<partition.highWatermark : nil
     }
 
     /// The address of a leader that the server at `asked` named. A wildcard host or port 0 can't be connected to; it is

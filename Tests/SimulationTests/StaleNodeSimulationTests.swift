@@ -42,7 +42,7 @@ import Testing
             }.get()
         }
 
-        /// Freezes the leader, and writes ten more records at its successor. It resumes a moment after this returns.
+        /// Pauses the leader, and writes ten more records at its successor. It resumes a moment after this returns.
         func frozenLeader(isCutOff: Bool) throws -> ReplicatedBroker {
             let old = try leader()
             let end = cluster.world.now + 3 * second

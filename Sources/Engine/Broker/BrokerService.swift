@@ -122,10 +122,16 @@ public struct PartitionDescription: Hashable, Sendable {
     public var term: UInt64
     /// The names of the nodes that should hold a replica.
     public var replicas: [String]
-    /// The first readable offset of this node's replica; 0 without one.
+    /// The first readable offset of this node's replica; 0 without one. Prefer ``offsets``.
     public var logStartOffset: UInt64
-    /// The first uncommitted offset of this node's replica; 0 without one.
+    /// The first uncommitted offset of this node's replica; 0 without one. Prefer ``offsets``.
     public var highWatermark: UInt64
+    /// The readable offsets of this node's replica; nil if it has none that leads or follows a leader.
+    public var offsets: Range<UInt64>?
+    /// Whether this node leads the partition, so that ``offsets`` are the partition's.
+    package var isLedHere = false
+    /// Whether this node has lost contact with ``leader``, which is then only a guess.
+    package var isLeaderLost = false
     /// Why the answering node's replica is out of service; nil if it is not.
     public var problem: String?
     /// Creates a description of a partition.

@@ -56,7 +56,7 @@ public struct BrokerStatistics: Sendable {
         for topic in topics {
             for partition in topic.partitions {
                 for node in topic.isEverywhere ? voters : partition.replicas { held[node]? += 1 }
-                if let leader = statuses.leader(of: partition.group) {
+                if let leader = statuses.leader(of: partition.group), !statuses.isLeaderLost(of: partition.group) {
                     led[leader]? += 1
                 } else {
                     leaderlessPartitions += 1

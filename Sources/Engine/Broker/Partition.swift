@@ -69,6 +69,14 @@ public final class Partition: Sendable {
     /// The first offset that can be read. Records in front of it may still be in the log's oldest file.
     public var logStartOffset: UInt64 { max(log.firstOffset, firstOffsetKept) }
 
+    /// The offsets that can be read. Nil unless the replica has applied an entry of a leader that it still knows:
+    /// without one, its end may be far behind the partition's.
+    package func offsets(given status: GroupStatus?) -> Range<UInt64>? {
+        guard let status, status.leader != nil, appliedTerm == status.term else { return nil }
+        let (start, end) = (logStartOffset, highWatermark)
+        return min(start, end)..<end
+    }
+
     /// Reads committed batches from `offset` on. Blocks on the disk.
     ///
     /// Calls `damaged` if the read finds log damage.

@@ -301,11 +301,15 @@ public final class ReplicatedBroker: BrokerService {
             && (local?.appliedTerm != status?.term || !isConfirmed(record.group))
         let all = members.current
         let replicas = topic.isEverywhere ? all.members.map(\.member.id) : record.replicas
-        return PartitionDescription(
+        var description = PartitionDescription(
             partition: number, leader: isDoubtful ? nil : leader(of: record.group), term: status?.term ?? 0,
             replicas: replicas.map { all.member($0)?.member.name ?? "\($0)" },
             logStartOffset: local?.logStartOffset ?? 0, highWatermark: local?.highWatermark ?? 0,
             problem: statuses.outage(of: record.group)?.reason)
+        description.offsets = local?.offsets(given: status)
+        description.isLedHere = status?.role == .leader && description.leader != nil
+        description.isLeaderLost = statuses.isLeaderLost(of: record.group)
+        return description
     }
 
     private func leader(of group: GroupID) -> MemberAddress? { members.address(of: statuses.leader(of: group)) }

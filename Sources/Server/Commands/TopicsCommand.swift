@@ -85,7 +85,7 @@ package struct TopicsCommand: AsyncParsableCommand {
     /// Formats a partition as one line, including any problem of the answering node's replica.
     static func line(_ topic: String, _ partition: PartitionInfo) -> String {
         "\(topic)-\(partition.partition)  leader \(partition.leader ?? "none")  "
-            + "offsets \(partition.logStartOffset) to \(partition.highWatermark)  "
+            + "offsets \(partition.offsets.map { "\($0.lowerBound) to \($0.upperBound)" } ?? "unknown")  "
             + "replicas \(partition.replicas.joined(separator: ","))"
             + (partition.problem.map { "  out of service on this node: \($0)" } ?? "")
     }

@@ -195,6 +195,10 @@ extension Strata_V1_TopicMetadata {
                 $0.logStartOffset = partition.logStartOffset
                 $0.highWatermark = partition.highWatermark
                 $0.problem = partition.problem ?? ""
+                if partition.isLedHere, let offsets = partition.offsets {
+                    $0.offsets.start = offsets.lowerBound
+                    $0.offsets.end = offsets.upperBound
+                }
             }
         }
     }

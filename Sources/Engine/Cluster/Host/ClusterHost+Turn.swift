@@ -209,6 +209,7 @@ extension ClusterHost {
 
     /// Handles the loss of a peer or of the connection to it.
     func lose(_ peer: NodeID) {
+        lossObserver(peer)
         seekLeaders(in: groups.filter { $0.core.leader == peer })
         for group in groups where group.core.role == .leader { group.step(.unreachable(peer)) }
         for group in groupsWithSnapshots { group.abandonSnapshots(with: peer) }

@@ -6,8 +6,8 @@ import Synchronization
 public final class StatusTable: Sendable {
     private let table = Mutex<[GroupID: GroupStatus]>([:])
     private let outageTable = Mutex<[GroupID: GroupOutage]>([:])
-    /// The leaders that peers have announced.
-    private let leaderTable = Mutex<[GroupID: (term: Term, leader: NodeID)]>([:])
+    /// The leaders that peers have announced, and whether contact was lost since.
+    private let leaderTable = Mutex<[GroupID: (term: Term, leader: NodeID, isLost: Bool)]>([:])
 
     /// Creates an empty table.
     public init() {}
@@ -29,7 +29,7 @@ public final class StatusTable: Sendable {
     public func note(leader: NodeID, of group: GroupID, term: Term) {
         leaderTable.withLock { table in
             if let known = table[group], known.term > term { return }
-            table[group] = (term, leader)
+            table[group] = (term, leader, false)
         }
     }
 
@@ -39,6 +39,18 @@ public final class StatusTable: Sendable {
         if let leader = own?.leader { return leader }
         guard let told = leaderTable.withLock({ $0[group] }), told.term >= own?.term ?? 0 else { return nil }
         return told.leader
+    }
+
+    /// Records that contact with a peer is lost. Its announcements stay as hints, because clients may still reach it.
+    package func noteLoss(of peer: NodeID) {
+        leaderTable.withLock { table in
+            table = table.mapValues { ($0.term, $0.leader, $0.isLost || $0.leader == peer) }
+        }
+    }
+
+    /// Whether ``leader(of:)`` rests on the announcement of a peer that was lost since.
+    package func isLeaderLost(of group: GroupID) -> Bool {
+        status(of: group)?.leader == nil && leaderTable.withLock { $0[group]?.isLost == true }
     }
 
     /// Removes the status and outage of a group that left this node.
