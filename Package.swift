@@ -254,8 +254,9 @@ let package = Package(
         part(
             "ServerCommands", in: "Server/Commands",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "FileIO", "FrontEndKit", "IOBackend", "PosixIO", "Raft",
-                "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", arguments, http1, signals,
+                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "IOBackend",
+                "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", arguments,
+                http1, signals,
             ] + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",

@@ -65,6 +65,8 @@ public struct GroupMemberInfo: Hashable, Sendable {
     public var host: String
     /// The partitions that the member may read now.
     public var assignment: [AssignedPartition]
+    /// The topics that the member asked for. Some may not exist.
+    public var subscribedTopics: [String]
 }
 
 /// A group with its members and offsets.
@@ -304,6 +306,6 @@ extension GroupMemberInfo {
             host: member.clientHost,
             assignment: member.assignment.flatMap { topic in
                 topic.partitions.map { AssignedPartition(topic: topic.topic, partition: $0) }
-            })
+            }, subscribedTopics: member.subscribedTopics)
     }
 }

@@ -73,9 +73,11 @@ public struct GroupListing: Hashable, Sendable {
 public struct GroupLag: Hashable, Sendable {
     /// The group's name.
     public var group: String
-    /// Records after the group's committed offsets, in the partitions that this node holds.
+    /// ``knownRecords``, or 0 if they are unknown.
     public var records: UInt64
-    /// Partitions with a committed offset that this node does not hold.
+    /// Records that the group can still read, in the partitions whose offsets this node knows; nil if it knows none.
+    public var knownRecords: UInt64?
+    /// Partitions of the group's topics whose offsets this node does not know.
     public var unknownPartitions: Int
 }
 

@@ -95,18 +95,14 @@ extension ReplicatedGroups {
 
 extension GroupCoordinator {
     fileprivate func lags(in directory: any TopicDirectory) -> [GroupLag] {
-        groupNames.compactMap { name in
-            let offsets = committedOffsets(of: name)
-            guard !offsets.isEmpty else { return nil }
-            var lag = GroupLag(group: name, records: 0, unknownPartitions: 0)
-            for offset in offsets {
-                if let end = directory.highWatermark(of: offset.value.partition) {
-                    lag.records += end - min(end, offset.value.offset)
-                } else {
-                    lag.unknownPartitions += 1
-                }
-            }
-            return lag
+        allGroups.compactMap { group in
+            let lag = Lag(
+                of: group, offsets: committedOffsets(of: group.name), layout: directory.layout(of:),
+                readable: directory.offsets(of:))
+            guard lag.partitions > 0 else { return nil }
+            return GroupLag(
+                group: group.name, records: lag.records ?? 0, knownRecords: lag.records,
+                unknownPartitions: lag.unknownPartitions)
         }
     }
 }

@@ -31,6 +31,14 @@ public protocol TopicDirectory: AnyObject, Sendable {
 
     /// The first offset of a partition that is not committed; nil when this node does not hold the partition.
     func highWatermark(of partition: TopicPartition) -> UInt64?
+
+    /// The offsets of a partition that can be read; nil when this node does not know them.
+    func offsets(of partition: TopicPartition) -> Range<UInt64>?
+}
+
+extension TopicDirectory {
+    /// Assumes that no record was removed.
+    public func offsets(of partition: TopicPartition) -> Range<UInt64>? { highWatermark(of: partition).map { 0..<$0 } }
 }
 
 extension Coordinator {

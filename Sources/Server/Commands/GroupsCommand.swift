@@ -1,6 +1,7 @@
 // `Server groups`: shows consumer groups with their assignments and lag, and resets their offsets.
 package import ArgumentParser
 import Base
+import ConsumerGroups
 import ServerConfig
 import StrataClient
 import Synchronization
@@ -18,16 +19,22 @@ package struct GroupsCommand: AsyncParsableCommand {
         func run() async throws {
             try await broker.withClient { client in
                 var table = TextTable(["group", "state", "members", "lag"], rightAligned: [2, 3])
-                let groups = try await client.groups()
-                var lags: [String: UInt64] = [:]
-                var ends = PartitionEnds()
-                for group in groups {
-                    let offsets = try await client.committedOffsets(of: group.name)
-                    try await ends.load(Set(offsets.map(\.topic)), with: client)
-                    lags[group.name] = offsets.reduce(0) { $0 + (ends.lag(of: $1) ?? 0) }
+                var groups: [GroupDetails] = []
+                for group in try await client.groups() {
+                    do throws(ClientError) {
+                        groups.append(try await client.describeGroup(group.name))
+                    } catch {
+                        // It may have been deleted since it was listed.
+                        guard error.code == .unknownGroup else { throw error }
+                    }
                 }
+                let topics = try await GroupTopics(of: groups, client)
                 for group in groups {
-                    table.add([group.name, group.state, "\(group.memberCount)", "\(lags[group.name, default: 0])"])
+                    var lag = Lag()
+                    for row in topics.partitions(of: group) {
+                        lag.add(readable: row.readable, committed: row.committed)
+                    }
+                    table.add([group.info.name, group.info.state, "\(group.info.memberCount)", cell(lag.exactRecords)])
                 }
                 StandardOutput.write(table)
             }
@@ -49,25 +56,19 @@ package struct GroupsCommand: AsyncParsableCommand {
                 for member in found.members {
                     for partition in member.assignment { readers[partition] = Self.name(of: member) }
                 }
-                var committed: [AssignedPartition: GroupOffset] = [:]
-                for offset in found.offsets {
-                    committed[AssignedPartition(topic: offset.topic, partition: offset.partition)] = offset
-                }
-                let partitions = Set(readers.keys).union(committed.keys).sorted()
-                var ends = PartitionEnds()
-                try await ends.load(Set(partitions.map(\.topic)), with: client)
+                let topics = try await GroupTopics(of: [found], client)
                 StandardOutput.write(
                     "\(group)  \(found.info.state)  \(found.info.memberCount) "
                         + "member\(found.info.memberCount == 1 ? "" : "s")  "
                         + (found.assignor.isEmpty ? "" : "assignor \(found.assignor)"))
                 var table = TextTable(
                     ["topic", "partition", "committed", "end", "lag", "member"], rightAligned: [1, 2, 3, 4])
-                for partition in partitions {
-                    let offset = committed[partition]
+                for (partition, readable, committed) in topics.partitions(of: found) {
+                    var lag = Lag()
+                    lag.add(readable: readable, committed: committed)
                     table.add([
-                        partition.topic, "\(partition.partition)", offset.map { "\($0.offset)" } ?? "-",
-                        ends.end(of: partition).map { "\($0)" } ?? "-",
-                        offset.flatMap { ends.lag(of: $0) }.map { "\($0)" } ?? "-", readers[partition] ?? "-",
+                        partition.topic, "\(partition.partition)", committed.map { "\($0)" } ?? "-",
+                        cell(readable?.upperBound), cell(lag.exactRecords), readers[partition] ?? "-",
                     ])
                 }
                 StandardOutput.write(table)
@@ -119,7 +120,8 @@ package struct GroupsCommand: AsyncParsableCommand {
                 let wanted = found.partitions.filter { partition.isEmpty || partition.contains($0.partition) }
                 var offsets: [GroupOffset] = []
                 for partition in wanted {
-                    let offset = try await offset(in: partition, client)
+                    guard let readable = partition.offsets else { throw unknownOffsets(among: wanted) }
+                    let offset = try await offset(in: partition.partition, readable, client)
                     offsets.append(GroupOffset(topic: topic, partition: partition.partition, offset: offset))
                 }
                 if !dryRun { try await client.resetOffsets(of: group, to: offsets) }
@@ -130,22 +132,31 @@ package struct GroupsCommand: AsyncParsableCommand {
             }
         }
 
+        private func unknownOffsets(among partitions: [PartitionInfo]) -> CommandError {
+            let names = partitions.filter { $0.offsets == nil }.map { "\(topic)-\($0.partition)" }
+            return .failed(
+                "nothing was changed: the offsets of \(names.joined(separator: ", ")) are unknown, because no leader "
+                    + "answers; start the nodes that are down, or choose other partitions with --partition")
+        }
+
         /// Returns the requested offset, clamped to the partition's range.
-        private func offset(in partition: PartitionInfo, _ client: StrataClient) async throws -> UInt64 {
+        private func offset(
+            in partition: UInt32, _ readable: Range<UInt64>, _ client: StrataClient
+        ) async throws -> UInt64 {
             if let time {
                 let first = Mutex<UInt64?>(nil)
                 try await client.consumeBatches(
-                    topic: topic, partition: partition.partition, from: .timestamp(milliseconds: time)
+                    topic: topic, partition: partition, from: .timestamp(milliseconds: time)
                 ) { batches in
                     first.withLock { $0 = batches.startOffset }
                     return nil
                 }
-                return first.withLock { $0 } ?? partition.highWatermark
+                return first.withLock { $0 } ?? readable.upperBound
             }
             return switch to {
-            case "earliest": partition.logStartOffset
-            case "latest": partition.highWatermark
-            default: min(max(UInt64(to) ?? 0, partition.logStartOffset), partition.highWatermark)
+            case "earliest": readable.lowerBound
+            case "latest": readable.upperBound
+            default: min(max(UInt64(to) ?? 0, readable.lowerBound), readable.upperBound)
             }
         }
     }
@@ -167,26 +178,35 @@ package struct GroupsCommand: AsyncParsableCommand {
     package init() {}
 }
 
-/// Caches the high watermarks of partitions, so that each topic is queried once.
-private struct PartitionEnds {
-    private var ends: [AssignedPartition: UInt64] = [:]
-    private var topics: Set<String> = []
+private func cell(_ number: UInt64?) -> String { number.map { "\($0)" } ?? "unknown" }
 
-    mutating func load(_ wanted: Set<String>, with client: StrataClient) async throws {
-        let missing = wanted.subtracting(topics)
-        guard !missing.isEmpty else { return }
-        topics.formUnion(missing)
-        for topic in try await client.describeTopics(missing.sorted()) {
-            for partition in topic.partitions {
-                ends[AssignedPartition(topic: topic.name, partition: partition.partition)] = partition.highWatermark
-            }
-        }
+/// The topics that some groups read, as their leaders describe them.
+private struct GroupTopics {
+    private var partitions: [String: [PartitionInfo]] = [:]
+
+    /// Asks for all topics at once, because each question can wait for a leader until its time is up.
+    init(of groups: [GroupDetails], _ client: StrataClient) async throws {
+        let names = Set(groups.flatMap(Self.names))
+        guard !names.isEmpty else { return }
+        for topic in try await client.describeTopics(names.sorted()) { partitions[topic.name] = topic.partitions }
     }
 
-    func end(of partition: AssignedPartition) -> UInt64? { ends[partition] }
+    private static func names(of group: GroupDetails) -> Set<String> {
+        Set(group.offsets.map(\.topic)).union(group.members.flatMap(\.subscribedTopics))
+    }
 
-    /// The number of records from a committed offset to the high watermark; nil if the partition no longer exists.
-    func lag(of offset: GroupOffset) -> UInt64? {
-        ends[AssignedPartition(topic: offset.topic, partition: offset.partition)].map { $0 - min($0, offset.offset) }
+    /// Every partition of a group's topics, in order. `readable` is nil if its leader did not answer.
+    func partitions(
+        of group: GroupDetails
+    ) -> [(partition: AssignedPartition, readable: Range<UInt64>?, committed: UInt64?)] {
+        let committed = Dictionary(
+            group.offsets.map { (AssignedPartition(topic: $0.topic, partition: $0.partition), $0.offset) }
+        ) { $1 }
+        return Self.names(of: group).sorted().flatMap { topic in
+            partitions[topic, default: []].map {
+                let partition = AssignedPartition(topic: topic, partition: $0.partition)
+                return (partition, $0.offsets, committed[partition])
+            }
+        }
     }
 }

@@ -39,9 +39,10 @@ extension Console {
         struct Group: Encodable {
             let name, state: String
             let members, partitions: Int
-            var lag: UInt64 = 0
-            /// Partitions without a replica on this node, or hidden from the caller; `lag` does not count them.
-            var unseen = 0
+            /// Nil if all partitions are unseen.
+            let lag: UInt64?
+            /// Partitions whose offsets this node does not know, or hides from the caller; `lag` does not count them.
+            let unseen: Int
         }
 
         var groups: [Group] = []
@@ -59,12 +60,13 @@ extension Console {
         let all = gate.describe().topics.filter { !$0.isInternal && isVisible($0.name) }.sorted { $0.name < $1.name }
         let topics = all.prefix(Self.rowsMax).map { topic in
             let held = topic.partitions.filter(isHeld)
-            var records: UInt64 = 0
-            for one in held { records &+= one.highWatermark - min(one.logStartOffset, one.highWatermark) }
+            let known = held.compactMap(\.offsets)
+            let records = known.reduce(UInt64(0)) { $0 &+ ($1.upperBound - $1.lowerBound) }
             return TopicList.Topic(
                 name: topic.name, partitions: topic.partitions.count, held: held.count,
-                leaderless: topic.partitions.count { $0.leader == nil }, records: held.isEmpty ? nil : records,
-                bytes: sizes.first { $0.name == topic.name }?.logBytes,
+                leaderless: topic.partitions.count { $0.leader == nil || $0.isLeaderLost },
+                records: held.isEmpty || known.count < held.count ? nil : records,
+                bytes: held.isEmpty ? nil : sizes.first { $0.name == topic.name }?.logBytes,
                 details: topic.name == detailed ? topic.partitions.map(details) : nil)
         }
         return TopicList(topics: topics, total: all.count)
@@ -73,18 +75,23 @@ extension Console {
     private func details(of partition: PartitionDescription) -> TopicList.Partition {
         let local = isHeld(partition) ? partition : nil
         return TopicList.Partition(
-            number: partition.partition, leader: partition.leader?.name, replicas: partition.replicas,
-            term: local?.term, start: local?.logStartOffset, end: local?.highWatermark)
+            number: partition.partition, leader: partition.isLeaderLost ? nil : partition.leader?.name,
+            replicas: partition.replicas, term: local?.term, start: local?.offsets?.lowerBound,
+            end: local?.offsets?.upperBound)
     }
 
     /// The groups whose coordinator has a replica on this node. Needs a quorum.
     func groups(visibleWith grants: Grants) async throws -> GroupList {
         let (pending, wait) = (PendingRequests.shared, Self.waitMillisecondsMax)
         let listing = try await pending.run(.read, within: wait) { gate.list(completion: $0) }.get()
-        var ends: [TopicPartition: UInt64] = [:]
-        for topic in gate.describe().topics where grants.allowsAnyAction(on: .topic(topic.name)) {
+        var layouts: [String: TopicLayout] = [:]
+        var readable: [TopicPartition: Range<UInt64>] = [:]
+        for topic in gate.describe().topics {
+            layouts[topic.name] = TopicLayout(
+                name: topic.name, id: topic.id, partitions: UInt32(topic.partitions.count))
+            guard grants.allowsAnyAction(on: .topic(topic.name)) else { continue }
             for partition in topic.partitions where isHeld(partition) {
-                ends[TopicPartition(topic: topic.id, partition: partition.partition)] = partition.highWatermark
+                readable[TopicPartition(topic: topic.id, partition: partition.partition)] = partition.offsets
             }
         }
         var list = GroupList(isComplete: listing.coordinators.count == Int(listing.coordinatorCount))
@@ -96,16 +103,11 @@ extension Console {
             }
             let offsets = try await pending.run(.read, within: wait) { gate.offsets(of: group.name, completion: $0) }
                 .get()
-            var row = GroupList.Group(
-                name: group.name, state: group.state.rawValue, members: group.members.count, partitions: offsets.count)
-            for offset in offsets.map(\.value) {
-                if let end = ends[offset.partition] {
-                    row.lag &+= end - min(end, offset.offset)
-                } else {
-                    row.unseen += 1
-                }
-            }
-            list.groups.append(row)
+            let lag = Lag(of: group, offsets: offsets, layout: { layouts[$0] }, readable: { readable[$0] })
+            list.groups.append(
+                GroupList.Group(
+                    name: group.name, state: group.state.rawValue, members: group.members.count,
+                    partitions: lag.partitions, lag: lag.records, unseen: lag.unknownPartitions))
         }
         return list
     }

@@ -158,11 +158,12 @@ package final class NodeMetrics: Sendable {
             "strata_consumer_group_lag_records", .gauge,
             "Committed records that a consumer group has not read, on the node that coordinates it.")
         for lag in lags {
-            text.sample("strata_consumer_group_lag_records", [("group", lag.group)], Double(lag.records))
+            guard let records = lag.knownRecords else { continue }
+            text.sample("strata_consumer_group_lag_records", [("group", lag.group)], Double(records))
         }
         text.family(
             "strata_consumer_group_unseen_partitions", .gauge,
-            "Partitions of a group that this node does not hold, so that the group's lag is without them.")
+            "Partitions of a group whose offsets this node does not know, so that the group's lag is without them.")
         for lag in lags {
             text.sample(
                 "strata_consumer_group_unseen_partitions", [("group", lag.group)], Double(lag.unknownPartitions))
