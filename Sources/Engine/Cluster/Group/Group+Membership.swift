@@ -25,14 +25,16 @@ extension Group {
     ///   - mayRemove: whether a removal may be proposed yet.
     ///   - mayAdd: whether another replica may start to catch up.
     ///   - isGone: tells whether a node has left the cluster.
+    ///   - isAlive: tells whether a node is this one or in contact with it.
     /// - Returns: true if the step adds a replica.
-    func reconcile(orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool) -> Bool {
+    func reconcile(
+        orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool
+    ) -> Bool {
         guard core.role == .leader, !isTransferring else { return false }
         let target = target(orElse: all)
         let step = members.nextStep(
             towards: target, core: core, applied: applier.applied, mayRemove: mayRemove, mayAdd: mayAdd,
-            now: context.now,
-            isGone: isGone)
+            now: context.now, isGone: isGone, isAlive: isAlive)
         switch step {
         case .nothing: break
         case .change(let change):

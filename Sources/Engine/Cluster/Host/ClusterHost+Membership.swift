@@ -74,7 +74,8 @@ extension ClusterHost {
             if group.members.assigned != nil || declared.version > 0 {
                 let isFilled = group.reconcile(
                     orElse: all, mayRemove: membership.mayRemove(from: group.id, now: now), mayAdd: mayAdd,
-                    isGone: { declared.member($0) == nil })
+                    isGone: { declared.member($0) == nil },
+                    isAlive: { $0 == member.id || peers.lastContact(of: $0) != nil })
                 if isPartition, isFilled { filling += 1 }
                 if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
             }

@@ -61,14 +61,21 @@ struct GroupMembers {
     ///   - mayRemove: whether a removal may be proposed yet.
     ///   - mayAdd: whether another replica may start to catch up.
     ///   - isGone: tells whether a node has left the cluster. Its removal need not wait for a replacement.
+    ///   - isAlive: tells whether a node is this one or in contact with it.
     mutating func nextStep(
         towards target: GroupTarget, core: RaftCore, applied: LogIndex, mayRemove: Bool, mayAdd: Bool, now: UInt64,
-        isGone: (NodeID) -> Bool
+        isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool
     ) -> MembershipStep {
         guard !hasReached(target), target.version >= history.membership(asOf: applied).version else { return .nothing }
+        // A short log is always "nearly" copied. A learner must also have all that came before it, which may be damaged.
+        let lastChange = min(lastChange, core.lastIndex)
         let step = Self.nextStep(
             from: core.configuration, to: target, leader: core.id, mayRemove: mayRemove, mayAdd: mayAdd, isGone: isGone,
-            isCaughtUp: { Self.isCaughtUp(match: core.matchIndex(of: $0), lastIndex: core.lastIndex) })
+            isAlive: isAlive
+        ) { node in
+            let match = core.matchIndex(of: node)
+            return Self.isCaughtUp(match: match, lastIndex: core.lastIndex) && match ?? 0 >= lastChange
+        }
         if step == .nothing, mayRemove, core.configuration == target.configuration {
             observedVersion = target.version
             reachedAt = now
@@ -84,9 +91,11 @@ struct GroupMembers {
 
     /// The rule itself. Newcomers come one by one; promotions, demotions and removals that are due go together, through
     /// a joint configuration when there are several. A replica that only moves away stays until its replacement votes.
+    /// A member keeps its vote while the voters that stay have no live majority.
     static func nextStep(
         from current: Configuration, to target: GroupTarget, leader: NodeID, mayRemove: Bool, mayAdd: Bool = true,
-        isGone: (NodeID) -> Bool = { _ in true }, isCaughtUp: (NodeID) -> Bool
+        isGone: (NodeID) -> Bool = { _ in true }, isAlive: (NodeID) -> Bool = { _ in true },
+        isCaughtUp: (NodeID) -> Bool
     ) -> MembershipStep {
         if current.isJoint { return .nothing }
         let present = current.members
@@ -98,8 +107,10 @@ struct GroupMembers {
         for node in target.voters where current.learners.contains(node) && isCaughtUp(node) {
             steps.append(.init(.addVoter, node))
         }
-        let isReplaced = target.voters.allSatisfy { current.voters.contains($0) || isCaughtUp($0) }
-        for node in target.learners where current.voters.contains(node) {
+        let staying = target.voters.filter { current.voters.contains($0) || isCaughtUp($0) }
+        let keepsMajority = staying.count(where: isAlive) > staying.count / 2
+        let isReplaced = staying.count == target.voters.count && keepsMajority
+        for node in target.learners where current.voters.contains(node) && keepsMajority {
             if node == leader { mustStepAside = true } else { steps.append(.init(.addLearner, node)) }
         }
         for node in present where !target.contains(node) && mayRemove && (isReplaced || isGone(node)) {
