@@ -62,7 +62,8 @@ extension GroupOpener {
             let files = GroupFiles(
                 name: partition.stem, folder: partition.isCoordinator ? "\(partition.title)/log" : partition.title,
                 isIndexed: partition.isCoordinator, initial: partition.initial,
-                segmentBytes: partition.settings.segmentBytes, isOnlyReplica: partition.isOnlyReplica)
+                segmentBytes: partition.settings.segmentBytes, isOnlyReplica: partition.isOnlyReplica,
+                peerCopy: partition.peerCopy)
             let folder = "\(options.directory)/\(partition.title)"
             let owner = owner(of: partition)
             let foreign = try onDisk { () throws(FileIOError) in try owner.problem(in: folder, fileSystem) }

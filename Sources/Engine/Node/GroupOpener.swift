@@ -1,6 +1,7 @@
 // Opens a group's log, hard state and membership, and checks them against each other. A replica with missing data
 // counts as damaged, never as new. It is rebuilt from its peers without a vote, or refused with an error that names it;
 // a term is never invented. Used at startup and when a topic appears. Blocks; never called on the host's thread.
+import Base
 import Broker
 import Cluster
 import FileIO
@@ -46,6 +47,7 @@ struct GroupOpener: Sendable {
         var segmentBytes: UInt64?
         /// The controller has placed the group on this node alone.
         var isOnlyReplica = false
+        var peerCopy = PeerCopy.proven
         /// The name used in messages.
         var title: String { isIndexed ? name : folder }
     }
@@ -111,8 +113,12 @@ struct GroupOpener: Sendable {
     private func stateRemedy(_ files: GroupFiles) -> String {
         hasPeers(files)
             ? ", or remove this member from the cluster and add it again with an empty data folder"
-            : ", or accept what is lost with: Server storage repair --accept-loss \(files.title) --data "
-                + "\(options.directory)"
+            : acceptingLoss(of: files)
+    }
+
+    private func acceptingLoss(of files: GroupFiles) -> String {
+        ", or accept what is lost with: Server storage repair --accept-loss \(files.title) --data "
+            + options.directory.shellWord
     }
 
     /// What shows that a group was here before; nil for a new one.
@@ -216,15 +222,23 @@ struct GroupOpener: Sendable {
     func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }
 
     /// Durably records that the replica can't vote until it has caught up. Call it before replacing the log.
-    /// - Throws: ``NodeError/refused(replica:why:)`` when there are no peers.
+    /// - Throws: ``NodeError/refused(replica:why:)`` when no peer is known to have the data.
     func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because why: String) throws(NodeError) {
         guard hasPeers(files) else {
             throw refusal(
                 files,
                 "\(why); there is no other replica to rebuild it from, so it stays closed: restore the files from "
-                    + "a backup, "
-                    + "or accept what is lost with: Server storage repair --accept-loss \(files.title) --data "
-                    + options.directory)
+                    + "a backup" + acceptingLoss(of: files))
+        }
+        switch files.peerCopy {
+        case .proven: break
+        case .unconfirmed:
+            throw refusal(files, "\(why); it is rebuilt once the controller has confirmed that it has peers")
+        case .unproven:
+            throw refusal(
+                files,
+                "\(why); it may be the only replica that has all records, so it stays closed until another node leads "
+                    + "the partition; if none does, restore the files from a backup" + acceptingLoss(of: files))
         }
         diagnostics.report(
             .damagedReplica,

@@ -1,7 +1,9 @@
 // Lets a refused replica continue with its remaining data. It is meant only for data that no other node holds, and runs
 // only when an operator names the replica. The damaged log is kept. Blocks; the node must not be running.
-import Cluster
+import Broker
+package import Cluster
 public import FileIO
+import Raft
 import SegmentedLog
 public import Storage
 
@@ -62,6 +64,35 @@ public enum GroupRepair {
         } catch {
             throw .log(error)
         }
+    }
+
+    /// Repairs a partition of a larger cluster, if the controller gives it to one node and no other node is known to
+    /// have its records. Returns nil, and changes nothing, for any other replica.
+    /// - Parameter founders: of the cluster, from which the controller's log computes the placement.
+    package static func acceptLoss(
+        ofSingleReplica name: String, on node: Member, founders: [Member], in directory: String,
+        fileSystem: any FileSystem
+    ) throws(NodeError) -> Report? {
+        let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
+        let named = state.records.flatMap { topic in
+            topic.partitions.enumerated().filter { "\(topic.name)-\($0.offset)" == name }.map(\.element)
+        }
+        guard let partition = named.first, partition.replicas.count == 1, partition.isHeld(by: node.id),
+            !partition.founders.contains(where: { $0 != node.id && partition.isHeld(by: $0) })
+        else { return nil }
+        let report = try acceptLoss(of: name, in: directory, fileSystem: fileSystem)
+        // If the partition came from another node, the lost entries may include those that made this one its voter.
+        let isLostSource = partition.leaving == [node.id] && report.recordedIndex > report.lastIndex
+        guard partition.leaving.isEmpty || isLostSource else { return report }
+        let stem = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem).stem
+        let alone = GroupMembership(configuration: Configuration(voters: [node.id]), version: partition.initial.version)
+        do throws(SegmentedLogError) {
+            try MembershipFile(path: "\(directory)/node/raft/\(stem).members", fileSystem: fileSystem)
+                .store(index: report.lastIndex, membership: alone)
+        } catch {
+            throw .log(error)
+        }
+        return report
     }
 
     /// Moves the stored membership to the log's start if its index lies outside the log.

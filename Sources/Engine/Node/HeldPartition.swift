@@ -4,6 +4,16 @@ import Cluster
 import FileIO
 import Raft
 
+/// Whether another node is known to have a partition's records.
+enum PeerCopy: Hashable, Sendable {
+    /// Another node has held the partition from the start and stays, or it leads the partition.
+    case proven
+    /// The other replicas, if any, came later. They may still be catching up, which the controller does not record.
+    case unproven
+    /// This node still replays the controller's log, so the peers that it knows may have dropped their replicas.
+    case unconfirmed
+}
+
 struct HeldPartition: Hashable, Sendable {
     let topic: String
     let number: UInt32
@@ -18,6 +28,8 @@ struct HeldPartition: Hashable, Sendable {
     var settings: TopicSettings
     /// Who should belong to the group; nil: all members of the cluster.
     var target: GroupTarget?
+    /// Whether a damaged replica could be rebuilt.
+    var peerCopy = PeerCopy.proven
 
     /// Nil if the partition is not assigned to `node`.
     init?(_ number: UInt32, of topic: TopicRecord, on node: NodeID) {
@@ -32,6 +44,8 @@ struct HeldPartition: Hashable, Sendable {
         isCoordinator = topic.isInternal
         settings = topic.settings
         target = topic.target(of: number)
+        let hasFoundingPeer = record.founders.contains { $0 != node && record.replicas.contains($0) }
+        peerCopy = topic.isEverywhere || hasFoundingPeer ? .proven : .unproven
     }
 
     /// Describes a partition that still has files here but is no longer assigned to this node.

@@ -117,10 +117,12 @@ public final class Node {
             if outage != nil { topics.partition(group)?.expire(now: .max) }
         } leaderObserver: { group, term, leader in
             statuses.note(leader: leader, of: group, term: term)
+            keeper.noteLeaderElsewhere(of: group)
         } targetsReached: { groups in
             let command = ControllerCommand.topics(.reached(groups))
             inbox.post(.propose(.controller, Proposal(command)))
         }
+        host.lossObserver = { statuses.noteLoss(of: $0) }
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
         store = try opener.startKeyValue(on: host, initial: founding, clock: clock)
         try registry.note(["controller", "keyvalue"])

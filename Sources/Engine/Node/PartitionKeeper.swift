@@ -25,8 +25,9 @@ final class PartitionKeeper: Sendable {
         /// The last known description, kept for deleting the files.
         var known: HeldPartition
         var phase = Phase.closed
-        /// Reopens a partition that was refused as the only replica. Replay may have shown an outdated assignment.
-        var retryWithPeers: (@Sendable () -> Void)?
+        /// Set while the replica is refused, and no peer is known to have the records; with the damage that was found
+        /// while it ran. Replay may have shown an outdated assignment, or a peer may turn out to lead.
+        var refusal: (held: HeldPartition, damage: String?)?
     }
 
     private struct State {
@@ -44,6 +45,13 @@ final class PartitionKeeper: Sendable {
 
         /// Whether replicas may be made and deleted.
         var isCurrent: Bool { isConfirmed && searches == 0 }
+
+        /// Withdraws the proof of a partition's peers while its assignment may be outdated.
+        func doubting(_ held: HeldPartition) -> HeldPartition {
+            var held = held
+            if !isCurrent, held.peerCopy == .proven { held.peerCopy = .unconfirmed }
+            return held
+        }
     }
 
     private let state = Mutex(State())
@@ -107,6 +115,19 @@ final class PartitionKeeper: Sendable {
         settle(groups, on: host)
     }
 
+    /// Rebuilds a replica that was refused for want of a peer, now that another node has announced that it leads.
+    func noteLeaderElsewhere(of group: GroupID) {
+        let next = state.withLock { state -> (held: HeldPartition, damage: String?)? in
+            guard state.isCurrent, let slot = state.slots[group], slot.phase == .open, let refusal = slot.refusal,
+                var wanted = slot.wanted, !wanted.isOnlyReplica
+            else { return nil }
+            state.slots[group]?.phase = .opening
+            wanted.peerCopy = .proven
+            return (wanted, refusal.damage)
+        }
+        if let next { open([next.held], damage: next.damage) }
+    }
+
     /// Searches for files of unassigned partitions after a controller snapshot, which does not list past removals. No
     /// replica is created during the search, because a leftover folder may have the same name.
     func findLeftovers(beside controller: ControllerState) {
@@ -144,7 +165,7 @@ final class PartitionKeeper: Sendable {
     private enum Step {
         case open(HeldPartition)
         case update(HeldPartition)
-        case retry(@Sendable () -> Void)
+        case reopen(HeldPartition, damage: String?)
         case remove(HeldPartition)
     }
 
@@ -157,7 +178,7 @@ final class PartitionKeeper: Sendable {
             case .update(let partition)?:
                 host.assign(partition.target, to: group)
                 host.setDurability(partition.durability(orElse: opener.options.durability), of: group)
-            case .retry(let reopen)?: reopen()
+            case .reopen(let partition, let damage)?: open([partition], damage: damage)
             case .remove(let partition)?: remove(partition, on: host)
             case nil: break
             }
@@ -170,10 +191,11 @@ final class PartitionKeeper: Sendable {
         switch (slot.phase, slot.wanted) {
         case (.opening, _), (.removing, _): return nil
         case (.open, let wanted?):
-            guard let retry = slot.retryWithPeers, state.isCurrent, !wanted.isOnlyReplica else {
+            guard let refusal = slot.refusal, state.isCurrent, refusal.held != wanted else {
                 return .update(wanted)
             }
-            return .retry(retry)
+            state.slots[group]?.phase = .opening
+            return .reopen(wanted, damage: refusal.damage)
         case (.open, nil):
             // It may be given back by an entry that is not applied yet.
             guard state.isCurrent else { return nil }
@@ -187,7 +209,7 @@ final class PartitionKeeper: Sendable {
             }
             state.folders[wanted.title] = group
             state.slots[group]?.phase = .opening
-            return .open(wanted)
+            return .open(state.doubting(wanted))
         case (.closed, nil):
             guard state.isCurrent else { return nil }
             guard opener.registry.contains(slot.known.stem) else {
@@ -219,11 +241,10 @@ final class PartitionKeeper: Sendable {
 
     private func finish(_ item: GroupOpener.OpenedPartition, damage: String?, on host: ClusterHost) {
         let held = item.held
-        let isRefusedAlone = if case .failure(.refused) = item.result { held.isOnlyReplica } else { false }
-        let retryWithPeers = isRefusedAlone ? reopening(held.group, damage: damage) : nil
+        let isRefusedAlone = if case .failure(.refused) = item.result { held.peerCopy != .proven } else { false }
         state.withLock { state in
             state.slots[held.group]?.phase = .open
-            state.slots[held.group]?.retryWithPeers = retryWithPeers
+            state.slots[held.group]?.refusal = isRefusedAlone ? (held, damage) : nil
         }
         switch item.result {
         case .success(let replica):
@@ -276,7 +297,7 @@ final class PartitionKeeper: Sendable {
         let wanted = state.withLock { state -> HeldPartition? in
             guard let slot = state.slots[group], slot.phase == .open else { return nil }
             state.slots[group]?.phase = .opening
-            return slot.wanted ?? slot.known
+            return state.doubting(slot.wanted ?? slot.known)
         }
         if let wanted { open([wanted], damage: damage) }
     }

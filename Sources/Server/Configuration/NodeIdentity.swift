@@ -193,6 +193,17 @@ package final class DataFolder: Sendable {
         try storedIdentity(in: path, fileSystem).cluster?.membership.voters.count ?? 1
     }
 
+    /// Returns the stored cluster and this node's place in it; nil if the folder belongs to no cluster.
+    package static func storedMember(
+        in path: String, fileSystem: any FileSystem
+    ) throws -> (member: Member, cluster: FormedCluster)? {
+        let identity = try storedIdentity(in: path, fileSystem)
+        guard let cluster = identity.cluster, let own = cluster.membership.member(named: identity.name) else {
+            return nil
+        }
+        return (own.member, cluster)
+    }
+
     /// Reports a missing or damaged identity file, or a missing registry, in one sentence. Returns nothing for a folder
     /// without `node/raft`.
     package static func doubts(in path: String, fileSystem: any FileSystem) throws -> [String] {

@@ -2,6 +2,7 @@
 // writes into a new folder only. The other repairs change the data folder in place.
 package import ArgumentParser
 import Base
+import Cluster
 import FileIO
 import PosixIO
 import SegmentedLog
@@ -176,14 +177,7 @@ struct StorageRepairCommand: ParsableCommand {
     }
 
     private func accept(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {
-        let voters = try DataFolder.storedVoters(in: data, fileSystem: disk)
-        guard voters <= 1 else {
-            throw CommandError.failed(
-                "\(name) has \(voters) voters: start this node and it is rebuilt from the others; "
-                    + "if they have lost it too, restore one of them from a backup")
-        }
-        let report = try GroupRepair.acceptLoss(
-            of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)), fileSystem: disk)
+        let report = try repair(name, data, disk)
         if let lost = report.lostFront {
             StandardOutput.write(
                 "LOST: entries \(lost.lowerBound) to \(lost.upperBound) of \(name), "
@@ -196,6 +190,26 @@ struct StorageRepairCommand: ParsableCommand {
         }
         for kept in report.kept { StandardOutput.write("what is damaged is kept as \(kept)") }
         StandardOutput.write("\(name) continues after entry \(report.lastIndex)")
+    }
+
+    /// Repairs a replica that no other node can rebuild, and refuses any other.
+    private func repair(_ name: String, _ data: String, _ disk: PosixFileSystem) throws -> GroupRepair.Report {
+        let voters = try DataFolder.storedVoters(in: data, fileSystem: disk)
+        if voters <= 1 {
+            return try GroupRepair.acceptLoss(
+                of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)), fileSystem: disk)
+        }
+        if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk),
+            let report = try GroupRepair.acceptLoss(
+                ofSingleReplica: name, on: member, founders: cluster.founders, in: data, fileSystem: disk)
+        {
+            return report
+        }
+        throw CommandError.failed(
+            "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node and it is "
+                + "rebuilt from the others; if they have lost it too, restore one of them from a backup; if a "
+                + "partition's other replicas never caught up, give it to this node alone with Server topics "
+                + "reassign first")
     }
 
     private func save(_ salvage: String, _ to: String) throws {
