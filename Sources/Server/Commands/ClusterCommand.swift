@@ -21,9 +21,11 @@ package struct ClusterCommand: AsyncParsableCommand {
             try await HTTPCall(endpoint: endpoint, security: security).send("GET", path, body: nil)
         }
 
-        func change(_ method: String, _ path: String, _ body: (any Encodable)? = nil) async throws -> ChangeAnswer {
+        func change(
+            _ method: String, _ path: String, query: String = "", _ body: (any Encodable)? = nil
+        ) async throws -> ChangeAnswer {
             try await HTTPCall(endpoint: endpoint, security: security).send(
-                method, path, body: try body.map { try JSONEncoder().encode($0) })
+                method, path, query: query, body: try body.map { try JSONEncoder().encode($0) })
         }
     }
 
@@ -62,7 +64,7 @@ package struct ClusterCommand: AsyncParsableCommand {
                         + "\(outage.isRetried ? ", which tries again" : ""): \(outage.reason)")
             }
             for name in cluster.applicants {
-                StandardOutput.write("\(name) waits to be added: Server cluster add \(name)")
+                StandardOutput.write("\(name) waits to be added: Server cluster add \(name.shellWord)")
             }
         }
     }
@@ -88,10 +90,14 @@ package struct ClusterCommand: AsyncParsableCommand {
         @OptionGroup var options: Options
         @Argument(help: "The member's name.")
         var name: String
+        @Flag(help: "Remove it even if that loses a partition's only replica, or leaves a group without a majority.")
+        var force = false
 
         func run() async throws {
-            _ = try await options.change("DELETE", "/cluster/members/\(name)")
+            let answer = try await options.change(
+                "DELETE", "/cluster/members/\(name)", query: force ? "force=true" : "")
             StandardOutput.write("\(name) is declared removed; its groups let it go in the background")
+            if let warning = answer.warning { StandardOutput.write(warning) }
         }
     }
 
@@ -129,6 +135,7 @@ package struct ClusterCommand: AsyncParsableCommand {
 
         func run() async throws {
             let answer = try await options.change("POST", "/cluster/transfer", TransferBody(to: to, group: group))
+            if let warning = answer.warning { throw CommandError.failed(warning) }
             let count = answer.transfers ?? 0
             StandardOutput.write(
                 count == 0

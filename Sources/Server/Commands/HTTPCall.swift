@@ -24,10 +24,12 @@ struct HTTPCall {
     }
 
     /// - Throws: `CommandError` with the server's own sentence when it refuses.
-    func send<Answer: Decodable & Sendable>(_ method: String, _ path: String, body: Data?) async throws -> Answer {
+    func send<Answer: Decodable & Sendable>(
+        _ method: String, _ path: String, query: String = "", body: Data?
+    ) async throws -> Answer {
         let (status, content): (HTTPResponseStatus, Data)
         do {
-            (status, content) = try await exchange(method, path, body)
+            (status, content) = try await exchange(method, path, query, body)
         } catch let error as ClientError {
             throw CommandError.usage(error.description)
         } catch {
@@ -59,9 +61,12 @@ struct HTTPCall {
         }
     }
 
-    private func exchange(_ method: String, _ path: String, _ body: Data?) async throws -> (HTTPResponseStatus, Data) {
+    private func exchange(
+        _ method: String, _ path: String, _ query: String, _ body: Data?
+    ) async throws -> (HTTPResponseStatus, Data) {
         let path = path.addingPercentEncoding(withAllowedCharacters: .urlPathAllowed) ?? path
-        var request = HTTPClientRequest(url: "\(options.tls == nil ? "http" : "https")://\(address)\(path)")
+        let target = query.isEmpty ? path : "\(path)?\(query)"
+        var request = HTTPClientRequest(url: "\(options.tls == nil ? "http" : "https")://\(address)\(target)")
         request.method = HTTPMethod(rawValue: method)
         if let credentials = options.credentials {
             try credentials.checkSending(to: address.host, isEncrypted: options.tls != nil)

@@ -1,8 +1,9 @@
 // The administration of topics over gRPC: it only translates. Every refusal is a status that carries the error's code.
 package import Broker
-import Cluster
+package import Cluster
 package import FrontEndKit
 import GRPCCore
+import Raft
 package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
@@ -10,15 +11,18 @@ import SwiftProtobuf
 /// `strata.v1.Admin` over a node's topics.
 package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     let topics: any TopicAdministration
+    let cluster: any ClusterAdministration
     /// Returns this node's details.
     package let node: @Sendable () -> NodeDetails
     let pending: PendingRequests
 
     package init(
-        topics: any TopicAdministration, node: @escaping @Sendable () -> NodeDetails,
+        topics: any TopicAdministration, cluster: any ClusterAdministration,
+        node: @escaping @Sendable () -> NodeDetails,
         pending: PendingRequests = .shared
     ) {
         self.topics = topics
+        self.cluster = cluster
         self.node = node
         self.pending = pending
     }
@@ -106,6 +110,11 @@ extension AdminGRPCService {
     func describeNode(
         request: Strata_V1_DescribeNodeRequest, context: ServerContext
     ) async throws -> Strata_V1_DescribeNodeResponse {
+        var configurations: [UInt64: Configuration] = [:]
+        if request.withVoters {
+            let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.orStatus()
+            for group in overview.groups { configurations[group.group.rawValue] = group.configuration }
+        }
         let details = node()
         return .with { response in
             response.version = details.version
@@ -119,6 +128,8 @@ extension AdminGRPCService {
                     $0.group = group
                     $0.committed = position.committed
                     $0.last = position.last
+                    $0.voters = configurations[group]?.voters.map(\.rawValue) ?? []
+                    $0.outgoingVoters = configurations[group]?.outgoing.map(\.rawValue) ?? []
                 }
             }
         }

@@ -2,7 +2,7 @@
 //
 //   GET     /cluster                                   who they are, and who leads what
 //   POST    /cluster/members        {"name","role"?}   adds a node that waits with --join, or changes a member's role
-//   DELETE  /cluster/members/NAME                      removes a member
+//   DELETE  /cluster/members/NAME[?force=true]         removes a member; without force, only if that destroys nothing
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
 //
 // Any node answers. A change of members returns once the desired membership is stored; the groups reconcile later.
@@ -45,11 +45,25 @@ extension HTTPRoutes {
     }
 
     func removeMember(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await HTTPBody.refuseInput(of: request, context)
+        let force = ["": false, "force=false": false, "force=true": true]
+        guard let isForced = force[request.uri.query ?? ""] else {
+            throw HTTPProblem.badRequest("this request takes no query but force=true")
+        }
+        try await HTTPBody.refuseInput(of: request, context, beside: QueryParameters(request.uri.query))
         try context.caller.require(.manage, .cluster)
         let name = try context.parameters.require("name")
-        return try await context.caller.audited("member.remove", "node:" + name) {
-            try await change(.remove(name: name), try administration())
+        return try await context.caller.audited("member.remove", "node:" + name, detail: isForced ? "forced" : "") {
+            let cluster = try administration()
+            let risk = try await cluster.risk(ofRemoving: name)
+            if let harm = risk?.harm, !isForced {
+                throw HTTPProblem(
+                    status: .conflict,
+                    sentence: "nothing was changed: \(harm); bring the replicas back first, or give that data up "
+                        + "with --force (over HTTP, ?force=true)")
+            }
+            // The permission may have been revoked while the members were asked.
+            try context.caller.require(.manage, .cluster)
+            return try await change(.remove(name: name), cluster, warning: risk?.warning)
         }
     }
 
@@ -71,7 +85,24 @@ extension HTTPRoutes {
         let count = try await context.caller.audited("leader.transfer", "node:" + target, detail: groups) {
             try await pending.run(.read) { cluster.transfer(group: group, to: target, completion: $0) }.get()
         }
-        return try document(ChangeAnswer(success: true, transfers: count))
+        let warning = count == 0 ? try await whyNothingMoves(of: group, to: target, cluster) : nil
+        return try document(ChangeAnswer(success: true, transfers: count, warning: warning))
+    }
+
+    /// Explains why no transfer has started; nil if the target already leads all that it can.
+    private func whyNothingMoves(
+        of group: GroupID?, to name: String, _ cluster: any ClusterAdministration
+    ) async throws -> String? {
+        let overview = try await pending.run(.read) { cluster.overview(completion: $0) }.get()
+        guard let target = overview.membership.member(named: name)?.member.id else { return nil }
+        for found in overview.groups where group == nil || found.group == group {
+            if found.configuration.voters.contains(target) {
+                if found.leader == nil { return "\(found.group) has no leader that could hand over; try again" }
+            } else if group != nil {
+                return "\(name) is not a voter of \(found.group) and can't lead it"
+            }
+        }
+        return nil
     }
 
     private func administration() throws(HTTPProblem) -> any ClusterAdministration & ClusterApplicants & ClusterReports
@@ -118,10 +149,10 @@ extension HTTPRoutes {
     }
 
     private func change(
-        _ command: MembershipCommand, _ cluster: any ClusterAdministration
+        _ command: MembershipCommand, _ cluster: any ClusterAdministration, warning: String? = nil
     ) async throws -> Response {
         let version = try await pending.run(.write) { cluster.change(command, completion: $0) }.get()
-        return try document(ChangeAnswer(success: true, version: version))
+        return try document(ChangeAnswer(success: true, version: version, warning: warning))
     }
 
     private func document(_ value: some Encodable) throws -> Response {

@@ -120,7 +120,7 @@ struct NodeStack {
             services: [
                 PeerService(directory: directory, inbox: inbox, connections: connections, logger: logger),
                 BrokerGRPCService(broker: gate, operations: operations),
-                AdminGRPCService(topics: gate, node: { gate.details(of: configuration) }),
+                AdminGRPCService(topics: gate, cluster: gate, node: { gate.details(of: configuration) }),
                 GroupsGRPCService(groups: gate, operations: operations),
                 KeyValueGRPCService(keyValue: gate), BackupGRPCService(backups: gate),
                 HealthGRPCService(node: gate, services: descriptors.services),

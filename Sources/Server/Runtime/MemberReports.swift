@@ -1,5 +1,6 @@
 // Collects the status of the cluster's members by asking each of them. A member that doesn't answer in time is left out
 // and doesn't delay the others.
+import Broker
 package import Cluster
 import Foundation
 package import FrontEndKit
@@ -12,26 +13,31 @@ package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
-extension MemberReport {
+/// What one member says of itself.
+struct MemberAnswer: Sendable {
     /// How long a member may take to answer.
     static let patience = Duration.milliseconds(700)
 
+    var version: String
+    /// The groups that run there.
+    var replicas: [GroupID: ReplicaReport]
+
     /// Asks the others in `members` concurrently, and uses `own` for this node. Omits members that don't answer.
-    static func collect(from members: [Member], own: NodeDetails, directory: PeerDirectory) async -> [NodeID:
-        MemberReport]
-    {
-        var details = [directory.member.id: own]
-        await withTaskGroup(of: (NodeID, NodeDetails?).self) { group in
+    static func collect(
+        from members: [Member], own: MemberAnswer, withVoters: Bool, directory: PeerDirectory
+    ) async -> [NodeID: MemberAnswer] {
+        var answers = [directory.member.id: own]
+        await withTaskGroup(of: (NodeID, MemberAnswer?).self) { group in
             for member in members where member.id != directory.member.id {
-                group.addTask { (member.id, try? await ask(member, directory)) }
+                group.addTask { (member.id, try? await ask(member, withVoters: withVoters, directory)) }
             }
-            for await (id, answer) in group { details[id] = answer }
+            for await (id, answer) in group { answers[id] = answer }
         }
-        return reports(details)
+        return answers
     }
 
     /// Calls as a peer does: under TLS it shows this node's certificate, and accepts only that of the member.
-    private static func ask(_ member: Member, _ directory: PeerDirectory) async throws -> NodeDetails {
+    private static func ask(_ member: Member, withVoters: Bool, _ directory: PeerDirectory) async throws -> Self {
         let handshake = PeerHandshake(directory: directory, liveness: PeerNetwork.liveness)
         let deadline = ContinuousClock.now + patience
         let address = try await handshake.locate(ListenAddress(parsing: member.address), patience: patience)
@@ -43,24 +49,36 @@ extension MemberReport {
         var options = CallOptions.defaults
         options.waitForReady = false
         options.timeout = max(deadline - .now, .milliseconds(1))
-        let answer = try await Strata_V1_Admin.Client(wrapping: client).describeNode(.init(), options: options)
-        let groups = answer.groups.map { ($0.group, NodeDetails.Position(committed: $0.committed, last: $0.last)) }
-        return NodeDetails(version: answer.version, groups: Dictionary(groups) { $1 }, timeMilliseconds: answer.timeMs)
+        let answer = try await Strata_V1_Admin.Client(wrapping: client)
+            .describeNode(.with { $0.withVoters = withVoters }, options: options)
+        let replicas = answer.groups.map { group in
+            let report = ReplicaReport(
+                committed: group.committed, last: group.last, voters: group.voters.map { NodeID($0) },
+                outgoing: group.outgoingVoters.map { NodeID($0) })
+            return (GroupID(rawValue: group.group), report)
+        }
+        return MemberAnswer(version: answer.version, replicas: Dictionary(replicas) { $1 })
     }
 
     /// Computes each member's lag against the highest commit index that any member reports for each group.
-    package static func reports(_ details: [NodeID: NodeDetails]) -> [NodeID: MemberReport] {
-        var newest: [UInt64: UInt64] = [:]
-        for (group, position) in details.values.flatMap(\.groups) {
-            newest[group] = max(newest[group] ?? 0, position.committed)
+    static func reports(_ answers: [NodeID: MemberAnswer], of groups: [PlacedGroup]) -> [NodeID: MemberReport] {
+        var newest: [GroupID: UInt64] = [:]
+        for (group, replica) in answers.values.flatMap(\.replicas) {
+            newest[group] = max(newest[group] ?? 0, replica.committed)
         }
-        return details.mapValues { details in
-            let behind = details.groups.reduce(UInt64(0)) { sum, group in
+        var reports = answers.mapValues { answer in
+            let behind = answer.replicas.reduce(UInt64(0)) { sum, group in
                 let committed = newest[group.key] ?? 0
-                return sum + committed - min(committed, group.value.last)
+                return sum &+ (committed - min(committed, group.value.last))
             }
-            return MemberReport(version: details.version, entriesBehind: behind)
+            return MemberReport(version: answer.version, entriesBehind: behind)
         }
+        for group in groups {
+            for node in group.replicas where answers[node]?.replicas[group.id] == nil {
+                reports[node]?.entriesBehind = nil
+            }
+        }
+        return reports
     }
 }
 
@@ -89,6 +107,61 @@ extension ServiceGate: ClusterReports {
     }
 
     package func reports(from members: [Member]) async -> [NodeID: MemberReport] {
-        await MemberReport.collect(from: members, own: ownDetails, directory: directory)
+        let answers = await MemberAnswer.collect(
+            from: members, own: ownAnswer(), withVoters: false, directory: directory)
+        return MemberAnswer.reports(answers, of: placedGroups(everywhere: members.map(\.id)))
+    }
+
+    /// How often the members are asked before a removal counts as harmful, and the pause between the rounds. A busy
+    /// member may answer late, and a new partition may not be open yet.
+    private static let riskRounds = 3
+    private static let riskPause = Duration.milliseconds(300)
+
+    package func risk(ofRemoving name: String) async throws -> RemovalRisk? {
+        // A node that has just started may not know all topics.
+        _ = try await PendingRequests.shared.run(.read) {
+            describe(topics: [], waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
+        }.get()
+        var risk = try await riskNow(ofRemoving: name)
+        for _ in 1..<Self.riskRounds where risk?.harm != nil {
+            try await Task.sleep(for: Self.riskPause)
+            risk = try await riskNow(ofRemoving: name)
+        }
+        return risk
+    }
+
+    private func riskNow(ofRemoving name: String) async throws -> RemovalRisk? {
+        let overview = try await PendingRequests.shared.run(.read) { self.overview(completion: $0) }.get()
+        let membership = overview.membership
+        guard let member = membership.member(named: name)?.member else { return nil }
+        var own = ownAnswer()
+        for group in overview.groups {
+            own.replicas[group.group]?.voters = group.configuration.voters
+            own.replicas[group.group]?.outgoing = group.configuration.outgoing
+        }
+        let heard = membership.members.map(\.member).filter { overview.heard.contains($0.id) }
+        let answers = await MemberAnswer.collect(from: heard, own: own, withVoters: true, directory: directory)
+        return RemovalRisk(
+            removing: member, from: placedGroups(everywhere: membership.voters),
+            replicas: answers.mapValues(\.replicas), removed: Set(membership.removed.map(\.id)))
+    }
+
+    private func ownAnswer() -> MemberAnswer {
+        let replicas = groups.map {
+            ($0.group, ReplicaReport(committed: $0.status.commitIndex, last: $0.status.lastIndex))
+        }
+        return MemberAnswer(version: StrataVersion.number, replicas: Dictionary(replicas) { $1 })
+    }
+
+    /// All groups of the cluster. `everywhere` stands for the nodes of a group that is on every member.
+    private func placedGroups(everywhere: [NodeID]) -> [PlacedGroup] {
+        let partitions = (current?.topicTable.records ?? []).flatMap { topic in
+            topic.partitions.enumerated().map { number, partition in
+                PlacedGroup(
+                    partition.group, name: "\(topic.name)-\(number)",
+                    replicas: topic.isEverywhere ? everywhere : partition.replicas, leaving: partition.leaving)
+            }
+        }
+        return [GroupID.controller, .keyValue].map { PlacedGroup($0, name: "\($0)", replicas: everywhere) } + partitions
     }
 }

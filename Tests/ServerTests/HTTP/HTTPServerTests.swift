@@ -28,6 +28,8 @@ import Testing
 
         func reports(from members: [Member]) async -> [NodeID: MemberReport] { [:] }
 
+        func risk(ofRemoving name: String) async throws -> RemovalRisk? { nil }
+
         func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
             completion(.failure(.unavailable("busy")))
         }
@@ -351,6 +353,8 @@ import Testing
         ("DELETE", "/cluster/members/node2?dryRun=1", "", 400, "no query"),
         ("DELETE", "/cluster/members/node2", #"{"dryRun":1}"#, 400, "'dryRun' is not known"),
         ("DELETE", "/cluster/members/node2", "", 503, "busy"),
+        ("DELETE", "/cluster/members/node2?force=true", "", 503, "busy"),
+        ("DELETE", "/cluster/members/node2?force=perhaps", "", 400, "force=true"),
     ])
     func inputIsUsedOrRefused(_ method: String, _ path: String, _ body: String, _ status: Int, _ words: String)
         async throws

@@ -19,7 +19,8 @@ package struct ClusterDocument: Codable, Sendable {
         package var state: String
         /// The program's version; nil if the member did not answer.
         package var version: String?
-        /// Committed entries that it lacks, over the groups that it holds; nil when it did not answer.
+        /// Committed entries that it lacks, over the groups that it holds; nil when it did not answer, or when one of
+        /// these groups does not run there.
         package var behind: UInt64?
         /// The highest feature level that it supports; nil if unknown.
         package var featureLevel: UInt32?
@@ -143,8 +144,13 @@ package struct ChangeAnswer: Codable, Sendable {
     package var version: UInt64?
     package var transfers: Int?
     package var error: String?
+    /// What the operator should know although the request succeeded.
+    package var warning: String?
 
-    package init(success: Bool, version: UInt64? = nil, transfers: Int? = nil, error: String? = nil) {
+    package init(
+        success: Bool, version: UInt64? = nil, transfers: Int? = nil, error: String? = nil, warning: String? = nil
+    ) {
+        self.warning = warning
         self.success = success
         self.version = version
         self.transfers = transfers

@@ -5,10 +5,10 @@ package import Raft
 /// One member's version and lag.
 package struct MemberReport: Hashable, Sendable {
     package var version: String
-    /// Committed entries that the member lacks, over all its groups.
-    package var entriesBehind: UInt64
+    /// Committed entries that the member lacks, over all its groups; nil if one of them does not run there.
+    package var entriesBehind: UInt64?
 
-    package init(version: String, entriesBehind: UInt64) {
+    package init(version: String, entriesBehind: UInt64?) {
         self.version = version
         self.entriesBehind = entriesBehind
     }
@@ -23,4 +23,7 @@ package protocol ClusterApplicants: Sendable {
 package protocol ClusterReports: Sendable {
     /// Returns the reports of the members that answer.
     func reports(from members: [Member]) async -> [NodeID: MemberReport]
+
+    /// Asks the members what the removal of one of them would destroy; nil if no member has this name.
+    func risk(ofRemoving name: String) async throws -> RemovalRisk?
 }
