@@ -10,7 +10,7 @@ final class PosixDirectoryLock: DirectoryLock {
 
     init(folder: String) throws(FileIOError) {
         let path = folder + "/LOCK"
-        let opened = try retrying(.lock, path) { open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644) }
+        let opened = try retrying(.lock, path) { open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         do throws(FileIOError) {
             try Self.acquire(opened, path)
         } catch {

@@ -11,6 +11,8 @@ private let directFlag: Int32 = 0o40000
 #endif
 
 /// The real file system of the machine. One instance serves all threads.
+///
+/// Only the process's account can read the files and folders that it creates. Existing ones keep their modes.
 public final class PosixFileSystem: FileSystem {
     private let kernel = PosixKernel()
     /// The first 64 bits of Linux's boot id; 0 if the id can't be read.
@@ -48,7 +50,7 @@ public final class PosixFileSystem: FileSystem {
             case .createOrOpen: O_RDWR | O_CREAT
             }
         let flags = access | O_CLOEXEC | (caching == .direct ? directFlag : 0)
-        let descriptor = try retrying(.open, path) { Glibc.open(path, flags, 0o644) }
+        let descriptor = try retrying(.open, path) { Glibc.open(path, flags, 0o600) }
         let file = PosixFile(descriptor: descriptor, path: path, isReadOnly: mode == .read, kernel: kernel)
         let status = try file.status(for: .open)
         guard status.st_mode & S_IFMT != S_IFDIR else {
@@ -57,16 +59,16 @@ public final class PosixFileSystem: FileSystem {
         return file
     }
 
-    /// Creates a directory and its missing parents, with mode 0755.
+    /// Creates a directory and its missing parents, with mode 0700.
     public func createDirectory(_ path: String) throws(FileIOError) {
-        if mkdir(path, 0o755) == 0 { return }
+        if mkdir(path, 0o700) == 0 { return }
         switch errno {
         case EEXIST where isDirectory(path):
             return
         case ENOENT where directory(of: path) != path:
             try createDirectory(directory(of: path))
             // Another thread may have made it meanwhile, which is as good.
-            if mkdir(path, 0o755) == 0 || (errno == EEXIST && isDirectory(path)) { return }
+            if mkdir(path, 0o700) == 0 || (errno == EEXIST && isDirectory(path)) { return }
             throw FileIOError(operation: .createDirectory, path: path, errno: errno)
         case let code:
             throw FileIOError(operation: .createDirectory, path: path, errno: code)
