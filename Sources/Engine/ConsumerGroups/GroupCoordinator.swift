@@ -232,6 +232,25 @@ public struct GroupCoordinator: Sendable {
         }
     }
 
+    /// Moves each offset that lies beyond its partition's end back to that end, after the partition has lost records.
+    /// This is no command: it is only for a coordinator that has no other replica.
+    /// - Parameter end: returns nil to leave a partition's offsets alone.
+    package mutating func lowerOffsets(to end: (TopicPartition) -> UInt64?) {
+        for group in groups.values.sorted(by: { $0.name < $1.name }) {
+            for old in group.offsets.sorted {
+                var value = old.value
+                guard let end = end(value.partition), end < value.offset else { continue }
+                value.offset = end
+                let offset = CommittedOffset(value: value, commitTime: old.commitTime, expiresAt: old.expiresAt)
+                groups[group.name]?.store(offset)
+                var writer = ByteWriter()
+                writer.put(offset)
+                changes.append(
+                    GroupChange(key: GroupKey.offset(group: group.name, value.partition).bytes, value: writer.bytes))
+            }
+        }
+    }
+
     private mutating func removeOffsets(_ partitions: [TopicPartition], of name: String) {
         // Equal Unicode strings may differ in their bytes. The keys use the bytes that the group was created with.
         let name = groups[name]?.name ?? name

@@ -105,6 +105,20 @@ public final class Coordinator: Sendable {
         return results
     }
 
+    /// Moves offsets back to the ends of their partitions, as the entry at `position`. The node must not be running.
+    /// - Returns: false if no offset lies beyond its end. The store is then unchanged.
+    package func lowerOffsets(
+        to end: (TopicPartition) -> UInt64?, at position: LogPosition
+    ) throws(StorageError) -> Bool {
+        try locked { (state) throws(StorageError) in
+            state.groups.lowerOffsets(to: end)
+            let changes = state.groups.drainChanges()
+            guard !changes.isEmpty else { return false }
+            _ = try store.apply(try GroupStore.batch(changes, time: nil), at: position)
+            return true
+        }
+    }
+
     /// An entry of this term is applied. Any thread.
     func note(term new: UInt64) { term.store(new, ordering: .releasing) }
 

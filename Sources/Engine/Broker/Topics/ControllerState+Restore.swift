@@ -1,5 +1,5 @@
-// The initial controller state of a restored cluster: all old topics on one new node. Group, topic and producer ids
-// continue from their old values, so ids in logs and stores keep their meaning.
+// The initial controller state of a restored cluster: all old topics on one new node. Groups, topics and producers
+// keep their ids, so ids in logs and stores keep their meaning.
 public import Cluster
 import Raft
 
@@ -25,5 +25,12 @@ extension ControllerState {
         return ControllerState(
             membership: membership, featureLevel: featureLevel, nextGroup: nextGroup, nextProducer: nextProducer,
             topics: topics, racks: [:], access: access)
+    }
+
+    /// The same state, which never gives out the next `groups` group numbers and the next `producers` producer ids.
+    package func skipping(groups: UInt64, producers: UInt64) -> ControllerState {
+        ControllerState(
+            membership: membership, featureLevel: featureLevel, nextGroup: nextGroup + groups,
+            nextProducer: nextProducer + producers, topics: records, racks: racks, access: access)
     }
 }

@@ -1,9 +1,11 @@
 // Builds the data folder of a new cluster's first node from a backup. Each group starts from the backup's state or log,
-// with this node as its only member. Nodes added later get their replicas as usual. The folder must be empty and
-// unused, and the caller must have verified the files' checksums. Blocks.
+// with this node as its only member. Nodes added later get their replicas as usual. The groups were copied at different
+// times, so no counter goes on where it stood (NumberGaps.swift), and no committed offset stays beyond its log's end.
+// The folder must be empty and unused, and the caller must have verified the files' checksums. Blocks.
 import Base
 public import Broker
 public import Cluster
+import ConsumerGroups
 public import FileIO
 public import Raft
 import SegmentedLog
@@ -52,6 +54,8 @@ public struct ClusterRestore {
         var membership: GroupMembership
         /// A partition's name, such as `events-3`.
         var title: String?
+
+        var isCoordinator: Bool { isIndexed && title != nil }
     }
 
     private static let copyBytes = 1 << 20
@@ -60,8 +64,9 @@ public struct ClusterRestore {
     private let member: Member
     private let clusterID: String
     private let fileSystem: any FileSystem
+    private let gaps: NumberGaps
     /// The controller's state with the new node as its only member.
-    private var state: ControllerSnapshot
+    private let state: ControllerSnapshot
 
     /// The members that the new cluster begins with.
     public var membership: ClusterMembership { state.state.membership }
@@ -81,38 +86,44 @@ public struct ClusterRestore {
         self.member = member
         self.clusterID = clusterID
         self.fileSystem = fileSystem
-        state = ControllerSnapshot(controller.state.restored(on: member), at: controller.point)
+        gaps = NumberGaps(clusterID: clusterID)
+        state = ControllerSnapshot(
+            controller.state.restored(on: member).skipping(groups: gaps.groups, producers: gaps.producers),
+            at: SnapshotPoint(index: controller.point.index + gaps.controllerEntries, term: controller.point.term))
     }
 
     /// Writes the groups that the controller's state knows; durable on return. After a failure the folder is of no use.
     public func run(_ groups: [Group]) throws {
         try GroupOpener.prepare(directory, fileSystem)
         let registry = try GroupRegistry.open(directory: directory, mustExist: false, fileSystem: fileSystem)
-        let places = places
+        let copies = Dictionary(groups.map { ($0.id, $0) }) { $1 }
+        var ends: [GroupID: UInt64] = [:]
         var names: [String] = []
-        for group in groups {
-            // A group in which nothing was ever applied begins anew.
-            guard let place = places[group.id], group.point.index > 0 || group.format == GroupBackup.partitionFormat
-            else { continue }
-            try restore(group, to: place)
+        for (id, place) in places {
+            // A group that was created during the backup begins anew, as does a coordinator that was never used.
+            guard let group = copies[id], group.point.index > 0 || !place.isCoordinator else { continue }
+            let log = try restore(group, to: place)
+            try settle(id, in: place, on: log, term: log.lastTerm, ends: &ends)
             names.append(place.stem)
         }
         try registry.note(names)
-        try fileSystem.syncDirectory(directory)
+        for folder in [directory + "/node", directory, fileSystem.directory(of: directory)] {
+            try fileSystem.syncDirectory(folder)
+        }
     }
 
     // MARK: places
 
-    /// The file locations of all groups in the new cluster.
-    private var places: [GroupID: Place] {
-        var places: [GroupID: Place] = [.controller: controller, .keyValue: keyValue]
+    /// The file locations of all groups in the new cluster. Coordinators come after the partitions that they refer to.
+    private var places: [(id: GroupID, place: Place)] {
+        var places: [(id: GroupID, place: Place)] = [(.controller, controller), (.keyValue, keyValue)]
         for topic in state.state.records {
             for number in 0..<topic.partitionCount {
                 guard let held = HeldPartition(number, of: topic, on: member.id) else { continue }
-                places[held.group] = place(of: held)
+                places.append((held.group, place(of: held)))
             }
         }
-        return places
+        return places.filter { !$0.place.isCoordinator } + places.filter(\.place.isCoordinator)
     }
 
     private func members(as version: UInt64) -> GroupMembership {
@@ -141,7 +152,8 @@ public struct ClusterRestore {
 
     // MARK: one group
 
-    private func restore(_ group: Group, to place: Place) throws {
+    /// Copies a group's files, and returns its log.
+    private func restore(_ group: Group, to place: Place) throws -> SegmentedLog {
         let folder = "\(directory)/\(place.stateFolder)"
         try fileSystem.createDirectory(folder)
         let log = try openLog(of: group, in: place)
@@ -152,25 +164,49 @@ public struct ClusterRestore {
             }
             try append(framesOf: "\(group.folder)/\(GroupBackup.framesName)", to: log)
         case "controller":
-            try state.store(beside: folder, fileSystem)
+            // Its state is written when the group is settled.
+            break
         default:
             let store = "\(folder)/\(group.format)"
             try fileSystem.createDirectory(store)
             for name in group.files { try copy("\(group.folder)/\(name)", to: "\(store)/\(name)") }
             try fileSystem.syncDirectory(store)
         }
-        try settle(group.id, in: place, on: log, term: log.lastTerm)
+        return log
+    }
+
+    /// Makes a group's state agree with the other groups, and with numbers that the old cluster gave out later.
+    /// - Parameter ends: the next offset of each partition so far.
+    private func reconcile(_ id: GroupID, in place: Place, on log: SegmentedLog, ends: inout [GroupID: UInt64]) throws {
+        let folder = "\(directory)/\(place.stateFolder)"
+        if id == .controller {
+            try state.store(beside: folder, fileSystem)
+            try log.reset(to: state.point.index, term: state.point.term, nextOffset: log.nextOffset)
+        } else if id == .keyValue {
+            try StoppedStore(in: folder, log: log, fileSystem: fileSystem)?.skipRevisions(gaps.revisions)
+        } else if place.isCoordinator {
+            try StoppedStore(in: folder, log: log, fileSystem: fileSystem)?.lowerOffsets(of: id) { [ends] partition in
+                // The coordinator itself drops the offsets of unknown topics. A partition without a log begins empty.
+                state.state.record(partition.topic).map { $0.group(of: partition.partition).flatMap { ends[$0] } ?? 0 }
+            }
+        } else {
+            ends[id] = log.nextOffset
+        }
     }
 
     /// Makes this node the only member of a group whose log is complete.
-    private func settle(_ id: GroupID, in place: Place, on log: SegmentedLog, term: UInt64) throws {
+    private func settle(
+        _ id: GroupID, in place: Place, on log: SegmentedLog, term: UInt64, ends: inout [GroupID: UInt64]
+    ) throws {
+        try reconcile(id, in: place, on: log, ends: &ends)
         _ = try log.markEnd()
         // The new membership applies from the log's end, which overrides older membership entries.
         try MembershipFile(path: "\(directory)/node/raft/\(place.stem).members", fileSystem: fileSystem)
             .store(index: log.lastIndex, membership: place.membership)
         try HardStateFile.replace(
             path: "\(directory)/node/raft/\(place.stem).state",
-            with: HardStateRecord(term: term, commit: log.lastIndex, floor: log.durableEnd), fileSystem: fileSystem)
+            with: HardStateRecord(term: max(term, log.lastTerm), commit: log.lastIndex, floor: log.durableEnd),
+            fileSystem: fileSystem)
         let folder = "\(directory)/\(place.stateFolder)"
         if let title = place.title {
             try LogOwner(title: title, group: id, cluster: clusterID).note(in: folder, fileSystem)
@@ -250,13 +286,13 @@ public struct ClusterRestore {
     public static func takeOver(
         _ directory: String, member: Member, founders: [Member], clusterID: String, fileSystem: any FileSystem
     ) throws -> (membership: ClusterMembership, lost: [String]) {
-        let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
-        var takeover = ClusterRestore(
+        let takeover = ClusterRestore(
             directory: directory, member: member, clusterID: clusterID,
-            controller: ControllerSnapshot(state, at: SnapshotPoint()), fileSystem: fileSystem)
+            controller: try lastState(in: directory, founders: founders, fileSystem), fileSystem: fileSystem)
         let registry = try GroupRegistry.open(directory: directory, mustExist: true, fileSystem: fileSystem)
+        var ends: [GroupID: UInt64] = [:]
         var lost: [String] = []
-        for (id, place) in takeover.places.sorted(by: { $0.key < $1.key }) {
+        for (id, place) in takeover.places {
             guard registry.contains(place.stem) else {
                 lost.append(place.title ?? place.stem)
                 continue
@@ -266,14 +302,25 @@ public struct ClusterRestore {
                 path: "\(directory)/node/raft/\(place.stem).state", fileSystem: fileSystem)
             let term = max(record?.term ?? 0, log.lastTerm, 1)
             try takeover.close(log, in: term)
-            if id == .controller {
-                takeover.state = ControllerSnapshot(
-                    takeover.state.state, at: SnapshotPoint(index: log.lastIndex, term: term))
-                try takeover.state.store(beside: "\(directory)/\(place.stateFolder)", fileSystem)
-            }
             // A later term than any in which this node has voted.
-            try takeover.settle(id, in: place, on: log, term: term + 1)
+            try takeover.settle(id, in: place, on: log, term: term + 1, ends: &ends)
         }
         return (takeover.membership, lost)
+    }
+
+    /// The controller's state after the last entry of a survivor's log.
+    private static func lastState(
+        in directory: String, founders: [Member], _ fileSystem: any FileSystem
+    ) throws -> ControllerSnapshot {
+        let folder = "\(directory)/node/controller"
+        var options = SegmentedLog.Options()
+        options.naming = .index
+        options.segmentBytes = ControllerSnapshots.segmentBytesMax
+        let log = try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options, floor: nil)
+        // The file is ahead of the log if an earlier attempt was interrupted.
+        let stored = (try? ControllerSnapshot.load(beside: folder, fileSystem))?.point ?? SnapshotPoint()
+        return ControllerSnapshot(
+            try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem),
+            at: SnapshotPoint(index: max(log.lastIndex, stored.index), term: max(log.lastTerm, stored.term, 1)))
     }
 }
