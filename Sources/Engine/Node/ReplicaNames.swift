@@ -58,8 +58,10 @@ struct ReplicaNames: Hashable, Sendable {
     }
 
     /// Replays the controller's files, including entries that may never have been committed.
+    /// - Parameter applies: chooses the commands of the log that are replayed.
     static func controllerState(
-        in directory: String, founders: [Member], fileSystem: any FileSystem
+        in directory: String, founders: [Member], fileSystem: any FileSystem,
+        applies: (ControllerCommand) -> Bool = { _ in true }
     ) throws(NodeError) -> ControllerState {
         let folder = "\(directory)/node/controller"
         var snapshot = ControllerSnapshot(ControllerState(founders: founders), at: SnapshotPoint())
@@ -72,13 +74,14 @@ struct ReplicaNames: Hashable, Sendable {
         }
         var state = snapshot.state
         for segment in segments.sorted() where segment.hasSuffix(".log") {
-            try replay("\(folder)/\(segment)", behind: snapshot.point.index, into: &state, fileSystem)
+            try replay("\(folder)/\(segment)", behind: snapshot.point.index, into: &state, fileSystem, applies)
         }
         return state
     }
 
     private static func replay(
-        _ path: String, behind index: UInt64, into state: inout ControllerState, _ fileSystem: any FileSystem
+        _ path: String, behind index: UInt64, into state: inout ControllerState, _ fileSystem: any FileSystem,
+        _ applies: (ControllerCommand) -> Bool
     ) throws(NodeError) {
         let frames: [SegmentedLog.SegmentDump.Frame]
         do throws(SegmentedLogError) {
@@ -92,7 +95,7 @@ struct ReplicaNames: Hashable, Sendable {
                 try file.read(
                     count: Int(frame.header.payloadCount), at: frame.position + UInt64(FrameHeader.byteCount))
             }
-            guard let command = ControllerCommand(payload[...]) else { continue }
+            guard let command = ControllerCommand(payload[...]), applies(command) else { continue }
             _ = state.apply(command, at: frame.header.index)
         }
     }

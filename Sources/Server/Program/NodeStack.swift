@@ -74,6 +74,9 @@ struct NodeStack {
         }
         if let certificates { services.append(CertificateReload(certificates: certificates, logger: logger)) }
         if certificates != nil { services.append(RemovedPeers(gate: gate, logger: logger)) }
+        if configuration.access.mode == .off {
+            services.append(UnguardedUsers(settings: configuration.access, gate: gate, logger: logger))
+        }
         services.append(RefusalReport(requests: metrics.requests, logger: logger))
         services.append(HandoverService(gate: gate, runtime: runtime, logger: logger))
         self.services = services

@@ -52,6 +52,9 @@ struct ServeCommand: AsyncParsableCommand {
         // Without --id the certificate names the node: a name that is made up could never match it.
         let name = configuration.id ?? certificates?.current.node
         let folder = try DataFolder(path: configuration.data, name: name, fileSystem: fileSystem)
+        if configuration.access.isOffByDefault, StoredUsers.exist(in: folder.path, fileSystem: backend.fileSystem) {
+            throw AccessSettings.usersWouldBeIgnored
+        }
         if released == 0 { ballast.reserve() }
         let isMember = !configuration.peers.isEmpty || folder.identity.cluster?.members.count ?? 1 > 1
         let found = try configuration.settleAddresses(isMember: isMember)

@@ -24,6 +24,8 @@ package struct AccessSettings: Sendable {
     }
 
     package var mode: AuthMode
+    /// The mode is `off` although nobody has asked for that.
+    package private(set) var isOffByDefault = false
     /// Holds the one-time token for the first administrator; nil if the node makes one.
     package var bootstrapFile: String?
     /// Nil: no audit log.
@@ -53,13 +55,21 @@ package struct AccessSettings: Sendable {
 }
 
 extension AccessSettings {
+    /// Why a node whose mode is off by default must not serve a cluster that has users.
+    package static let usersWouldBeIgnored = ServerError.configuration(
+        "the cluster has users, but this node would serve anybody without credentials; give --tls-certificate, "
+            + "--tls-key and --tls-authority with --tls-mode require (Docs/Security.md), or accept that with "
+            + "--auth-mode off")
+
     /// - Parameters:
     ///   - text: the checked value of a setting.
     ///   - data: the data folder.
     package init(_ text: (Setting) throws -> String?, tls: TLSMode?, data: String) throws {
         func number(_ setting: Setting) throws -> UInt64 { try text(setting).flatMap { UInt64($0) } ?? 0 }
         self.init()
-        mode = try text(.authMode).flatMap { AuthMode(rawValue: $0) } ?? (tls == .require ? .require : .off)
+        let given = try text(.authMode).flatMap { AuthMode(rawValue: $0) }
+        mode = given ?? (tls == .require ? .require : .off)
+        isOffByDefault = given == nil && mode == .off
         guard mode != .require || tls == .require else {
             throw ServerError.configuration(
                 "--auth-mode require needs TLS with --tls-mode require, or passwords would travel in plain text")
