@@ -96,7 +96,7 @@ extension GroupOpener {
         let taken = Set(held.filter { names.contains($0.stem) }.map(\.title))
         let owners = try onDisk { () throws(FileIOError) in
             var owners: [LogOwner] = []
-            for name in try fileSystem.list(options.directory) {
+            for name in try fileSystem.listContents(options.directory) {
                 let owner = try LogOwner.read(in: "\(options.directory)/\(name)", fileSystem)
                 if let owner, owner.title == name, owner.cluster == clusterID { owners.append(owner) }
             }

@@ -102,6 +102,8 @@ package struct NodeIdentity: Codable, Hashable {
 package final class DataFolder: Sendable {
     /// The free bytes required to create a folder. A half-created folder would be neither new nor usable.
     private static let newBytesMin: UInt64 = 1 << 20
+    /// The subfolder in which `Server restore` works. No partition's folder has this name.
+    package static let restoringName = ".restoring"
 
     package let path: String
     private let stored: Mutex<NodeIdentity>
@@ -120,6 +122,9 @@ package final class DataFolder: Sendable {
             space.freeBytes < Self.newBytesMin
         {
             throw ServerError.dataFolder(path, "its disk is full; free some space, then start again")
+        }
+        if (try? fileSystem.exists("\(path)/\(Self.restoringName)/node")) == true {
+            throw ServerError.dataFolder(path, "Server restore has not finished in it; run that command again")
         }
         do {
             try fileSystem.createDirectory(path + "/node")

@@ -53,10 +53,7 @@ struct BackupFolder {
     /// A folder for a new backup.
     /// - Throws: `CommandError` when there is something in it already.
     static func create(_ path: String, _ fileSystem: any FileSystem) throws -> BackupFolder {
-        if try fileSystem.exists(path), try !fileSystem.list(path).isEmpty {
-            throw CommandError.failed("\(path) is not empty; give a folder that does not exist yet")
-        }
-        try fileSystem.createDirectory(path)
+        try TargetFolder.prepare(path, fileSystem)
         return BackupFolder(path: path, fileSystem: fileSystem)
     }
 
@@ -90,9 +87,11 @@ struct BackupFolder {
             throw CommandError.failed(
                 "\(path) was made by a newer version (format \(head.format)); restore it with that version's Server")
         }
-        guard let manifest = try? JSONDecoder().decode(BackupManifest.self, from: Data(bytes)),
+        guard var manifest = try? JSONDecoder().decode(BackupManifest.self, from: Data(bytes)),
             try manifest.checksum == manifest.expectedChecksum()
         else { throw refusal(Self.manifestName, "can't be read or was altered") }
+        // Release df83b4e2 listed a deleted partition too, if one of the same name took its folder during the backup.
+        manifest.groups = Dictionary(manifest.groups.map { ($0.name, $0) }) { $1 }.values.sorted { $0.name < $1.name }
         for group in manifest.groups {
             // A restore names the store's folder after the format.
             try checkStaysInside("\(group.name)/\(group.format)")

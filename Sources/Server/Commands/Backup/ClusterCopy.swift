@@ -1,6 +1,5 @@
-// Copies all groups of a running cluster, one after the other. The order keeps the copies consistent. Consumer groups
-// come before the partitions, so that each partition's copy has the records that they have read. The controller's state
-// comes after the consumer groups, so that it contains every topic that they name, unless it was deleted.
+// Copies all groups of a running cluster, in the order of a `BackupPlan`. Any node that has a group can give it, so a
+// copy fails only if no node does for a while. A backup that fails removes what it has written, and nothing else.
 import Broker
 import Cluster
 import FileIO
@@ -10,99 +9,120 @@ import StrataClient
 import StrataNode
 import Synchronization
 
-struct ClusterCopy: Sendable {
-    /// How long the copy of a group is retried, on one member after the other.
-    static let patience = Duration.seconds(30)
+final class ClusterCopy {
+    /// How long the copy of a group is retried after all nodes have failed once.
+    private static let patience = Duration.seconds(30)
+    /// The least number of times that each node is asked. Retention or a move can end a long copy more than once.
+    private static let roundsMin = 5
     private static let pause = Duration.milliseconds(250)
+    /// How long a node may take to show that it is not frozen.
+    private static let probeTimeout = Duration.seconds(3)
 
-    let client: StrataClient
-    let folder: BackupFolder
+    private let client: StrataClient
+    private let folder: BackupFolder
+    private var plan = BackupPlan()
+    private var copied: [GroupID: BackupManifest.Group] = [:]
+    /// By address: whether the node gave the last copy that it was asked for.
+    private var hasServed: [String: Bool] = [:]
+    /// The members as an endpoint knows them, if it can't give the controller.
+    private var toldMembers: [String] = []
+
+    init(client: StrataClient, folder: BackupFolder) {
+        self.client = client
+        self.folder = folder
+    }
 
     func run() async throws -> BackupManifest {
-        let before = try await controller().state
-        var copied = [try await copy(.keyValue, "keyvalue", on: Self.addresses(before))]
-        for partition in Self.partitions(of: before) where partition.isCoordinator {
-            copied.append(try await copy(partition))
+        var begun: [BackupPlan.Part] = []
+        do {
+            while let part = plan.next() {
+                begun.append(part)
+                try await copy(part)
+            }
+            for part in begun where !plan.exists(part.group) {
+                copied[part.group] = nil
+                try folder.fileSystem.removeTree(folder.folder(of: part.name))
+            }
+            return try folder.finish(copied.sorted { $0.key < $1.key }.map(\.value))
+        } catch {
+            // The folder can then take the next attempt. If this fails too, that attempt says what is in the way.
+            for part in begun { try? folder.fileSystem.removeTree(folder.folder(of: part.name)) }
+            throw error
         }
-        var controller = try await controller()
-        while let partition = Self.partitions(of: controller.state).first(where: { partition in
-            !copied.contains { $0.group == "\(partition.group)" }
-        }) {
+    }
+
+    /// Copies a group, unless its topic is deleted meanwhile.
+    private func copy(_ part: BackupPlan.Part) async throws {
+        var deadline: ContinuousClock.Instant?
+        var rounds = 0
+        while plan.exists(part.group) {
+            let failures = try await askEachNode(for: part)
+            if failures.isEmpty { return }
+            rounds += 1
+            let end = deadline ?? .now + Self.patience
+            deadline = end
+            guard failures.contains(where: { $0.code == .unavailable }), rounds < Self.roundsMin || .now < end else {
+                let reasons = failures.map(\.description).joined(separator: "; ")
+                throw CommandError.failed(
+                    "\(part.name) could not be copied, so there is no backup: \(reasons); see Server cluster status")
+            }
+            try await Task.sleep(for: Self.pause)
+            if part != .controller {
+                // The group may have moved, or be gone.
+                try await copy(.controller)
+            } else if plan.members.isEmpty {
+                // A node that is cut off still knows its peers. If it does not answer, the next round reports that.
+                toldMembers = (try? await client.members()) ?? toldMembers
+            }
+        }
+    }
+
+    /// Asks one node after the other, until one gives the group.
+    /// - Returns: why each node failed; nothing if the group was copied.
+    private func askEachNode(for part: BackupPlan.Part) async throws -> [ClientError] {
+        var failures: [ClientError] = []
+        for address in sources(of: part) {
             do {
-                copied.append(try await copy(partition))
-            } catch {
-                // Its topic may have been deleted meanwhile: then the newer state is the one that fits.
-                controller = try await self.controller()
-                let isGone = !Self.partitions(of: controller.state).contains { $0.group == partition.group }
-                guard isGone else { throw error }
+                if hasServed[address] != true { try await probe(address) }
+                let group = try await copy(part.group, part.name, from: address)
+                if part == .controller { plan.learn(try state(in: group)) }
+                (copied[part.group], hasServed[address]) = (group, true)
+                return []
+            } catch let error as ClientError where error.code != .unauthenticated && error.code != .permissionDenied {
+                hasServed[address] = false
+                failures.append(error)
             }
         }
-        let kept = Set(Self.partitions(of: controller.state).map(\.name) + ["keyvalue", "controller"])
-        for name in try folder.fileSystem.list(folder.path) where !kept.contains(name) {
-            try folder.fileSystem.removeTree(folder.folder(of: name))
-        }
-        return try folder.finish([controller.group] + copied.filter { kept.contains($0.name) })
+        return failures
     }
 
-    // MARK: placement
-
-    private struct PartitionPlace {
-        var group: GroupID
-        var name: String
-        var isCoordinator: Bool
-        /// Addresses of the members that hold it.
-        var members: [String]
+    /// The addresses to ask for a group, with those that have failed last.
+    private func sources(of part: BackupPlan.Part) -> [String] {
+        // The address of a single node may mean something else here. An endpoint may also be the only way to a member.
+        let holders = plan.holders(of: part.group).filter { plan.members != [$0] }.map(\.address)
+        let all = part == .controller ? client.endpoints + holders + toldMembers : holders + client.endpoints
+        var seen: Set<String> = []
+        let sources = all.filter { seen.insert($0).inserted }
+        return sources.filter { hasServed[$0] != false } + sources.filter { hasServed[$0] == false }
     }
 
-    private static func addresses(_ state: ControllerState) -> [String] {
-        state.membership.members.filter { $0.role == .voter }.map(\.member.address)
-    }
-
-    private static func partitions(of state: ControllerState) -> [PartitionPlace] {
-        state.records.flatMap { topic in
-            topic.partitions.enumerated().map { number, partition in
-                let holders = partition.replicas.compactMap { state.membership.member($0)?.member.address }
-                return PartitionPlace(
-                    group: partition.group, name: "\(topic.name)-\(number)", isCoordinator: topic.isInternal,
-                    members: topic.isEverywhere ? addresses(state) : holders)
-            }
+    /// Throws if the node is silent. A copy can't tell that: it may take long to begin, and a frozen node still accepts
+    /// connections. Once a connection works, the client's pings notice silence.
+    private func probe(_ address: String) async throws {
+        let deadline = ContinuousClock.now + Self.probeTimeout
+        do {
+            _ = try await client.describeNode(at: address, within: Self.probeTimeout)
+        } catch let refusal as ClientError {
+            throw refusal
+        } catch {
+            // The copy reports any other failure better.
+            if .now >= deadline { throw ClientError(.unavailable, "\(address) does not answer") }
         }
     }
 
-    // MARK: copies
-
-    private func controller() async throws -> (state: ControllerState, group: BackupManifest.Group) {
-        let group = try await copy(.controller, "controller", on: client.endpoints)
-        let path = "\(folder.folder(of: "controller"))/\(group.files.first?.name ?? "")"
-        guard let bytes = try folder.fileSystem.readFile(path) else {
-            throw CommandError.failed("the controller has no state yet; try again in a moment")
-        }
-        return (try ControllerSnapshot(encoded: bytes, from: path).state, group)
-    }
-
-    private func copy(_ partition: PartitionPlace) async throws -> BackupManifest.Group {
-        try await copy(partition.group, partition.name, on: partition.members)
-    }
-
-    /// Copies a group from the first of its members that can give it.
-    private func copy(_ id: GroupID, _ name: String, on members: [String]) async throws -> BackupManifest.Group {
-        let deadline = ContinuousClock.now + Self.patience
-        var attempt = 0
-        while true {
-            do {
-                guard !members.isEmpty else { throw ClientError(.unavailable, "no member holds \(name)") }
-                return try await copy(id, name, from: members[attempt % members.count])
-            } catch let error as ClientError {
-                if error.code == .unauthenticated || error.code == .permissionDenied { throw error }
-                attempt += 1
-                guard error.code == .unavailable, ContinuousClock.now < deadline else {
-                    throw CommandError.failed(
-                        "\(name) could not be copied, so there is no backup: \(error); see Server cluster status")
-                }
-                // All members were asked: give them a moment.
-                if members.isEmpty || attempt % members.count == 0 { try await Task.sleep(for: Self.pause) }
-            }
-        }
+    private func state(in controller: BackupManifest.Group) throws -> ControllerState {
+        let path = "\(folder.folder(of: controller.name))/\(controller.files.first?.name ?? "")"
+        return try ControllerSnapshot(encoded: try folder.fileSystem.readFile(path) ?? [], from: path).state
     }
 
     private func copy(_ id: GroupID, _ name: String, from member: String) async throws -> BackupManifest.Group {

@@ -1,11 +1,13 @@
-// `Server restore`: makes the data folder of a new cluster's first node out of a backup. The folder appears whole or
-// not at all, and only after every file of the backup was read.
+import AccessControl
+// `Server restore`: makes the data folder of a new cluster's first node out of a backup. It writes only after every
+// file of the backup was read, and a node must never start on an unfinished folder.
 package import ArgumentParser
 import Broker
 import Cluster
 import FileIO
 import PosixIO
 import ServerConfig
+import Storage
 import StrataNode
 
 package struct RestoreCommand: ParsableCommand {
@@ -34,10 +36,11 @@ package struct RestoreCommand: ParsableCommand {
         let address = try ListenAddress(parsing: address)
         do {
             let manifest = try source.checked()
-            try Self.restore(manifest, from: source, to: data, name: id, address: address)
-            StandardOutput.write(
-                "\(data) holds the cluster as of \(manifest.finished); start it with: "
-                    + "Server --id \(id) --address \(address) --data \(data)")
+            let controller = try Self.controller(of: manifest, in: source)
+            try fillDataFolder(fileSystem) { folder in
+                try restore(manifest, controller, from: source, to: folder, address: address)
+            }
+            StandardOutput.write(advice(manifest, hasUsers: controller.state.access.wasBootstrapped, address: address))
         } catch let error as CommandError {
             throw error
         } catch {
@@ -47,38 +50,75 @@ package struct RestoreCommand: ParsableCommand {
 
     package init() {}
 
-    /// Creates the data folder `folder` from a verified backup.
-    private static func restore(
-        _ manifest: BackupManifest, from source: BackupFolder, to folder: String, name: String, address: ListenAddress
-    ) throws {
-        let fileSystem = source.fileSystem
-        if try fileSystem.exists(folder), try !fileSystem.list(folder).isEmpty {
-            throw CommandError.failed("\(folder) is not empty; give a folder that does not exist yet")
+    /// Says how to start the node.
+    private func advice(_ manifest: BackupManifest, hasUsers: Bool, address: ListenAddress) -> String {
+        var line = "Server --id \(id) --address \(address) --data \(data)"
+        if manifest.groups.contains(where: { $0.format == StorageEngineKind.hashlog.rawValue }) {
+            line += " --engine hashlog"
         }
+        if hasUsers { line += " --tls-certificate \(id).pem --tls-key \(id).key --tls-authority ca.pem" }
+        let users = hasUsers ? "it has users, so the node needs its certificate files; " : ""
+        return "\(data) holds the cluster as of \(manifest.finished); \(users)start it with: \(line)"
+    }
+
+    private static func controller(of manifest: BackupManifest, in source: BackupFolder) throws -> ControllerSnapshot {
         guard let controller = manifest.groups.first(where: { $0.group == "\(GroupID.controller)" }),
             let file = controller.files.first
         else { throw CommandError.failed("the backup \(source.path) has no controller; take another backup") }
         let path = "\(source.folder(of: controller.name))/\(file.name)"
-        let snapshot = try ControllerSnapshot(encoded: try fileSystem.readFile(path) ?? [], from: path)
+        let snapshot = try ControllerSnapshot(encoded: try source.fileSystem.readFile(path) ?? [], from: path)
         guard snapshot.state.featureLevel <= FeatureLevel.supported else {
             throw CommandError.failed(
                 "the cluster had feature level \(snapshot.state.featureLevel), and this version "
                     + "reads \(FeatureLevel.supported); restore it with version "
                     + "\(manifest.version), which made the backup")
         }
-        // Build under a temporary name, so that an interrupted restore is never mistaken for a data folder.
-        let unfinished = folder.hasSuffix("/") ? "\(folder.dropLast()).restoring" : "\(folder).restoring"
+        return snapshot
+    }
+
+    /// Lets `build` write a subfolder of the data folder, and then moves its contents up. The data folder itself can't
+    /// be renamed into place, because it may be a mount point.
+    private func fillDataFolder(_ fileSystem: any FileSystem, build: (_ folder: String) throws -> Void) throws {
+        let isNew = try TargetFolder.prepare(data, ignoring: DataFolder.restoringName, fileSystem)
+        let unfinished = "\(data)/\(DataFolder.restoringName)"
+        if try fileSystem.exists(unfinished) {
+            // The lock is held while another restore runs. A folder without `node` is not a restore's: locking fails.
+            if try !fileSystem.list(unfinished).isEmpty { try fileSystem.lock(unfinished + "/node").release() }
+            try fileSystem.removeTree(unfinished)
+        }
+        do {
+            try build(unfinished)
+        } catch {
+            // If this fails too, the next restore removes the rest.
+            try? fileSystem.removeTree(isNew ? data : unfinished)
+            throw error
+        }
+        for name in try fileSystem.list(unfinished) where name != "node" {
+            try fileSystem.rename("\(unfinished)/\(name)", to: "\(data)/\(name)")
+        }
+        try fileSystem.syncDirectory(data)
+        // This comes last: no node starts while `node` is in the subfolder.
+        try fileSystem.rename(unfinished + "/node", to: data + "/node")
         try fileSystem.removeTree(unfinished)
-        let data = try DataFolder(path: unfinished, name: name, fileSystem: fileSystem)
+        try fileSystem.syncDirectory(data)
+    }
+
+    /// Creates the data folder `folder` from a verified backup.
+    private func restore(
+        _ manifest: BackupManifest, _ controller: ControllerSnapshot, from source: BackupFolder, to folder: String,
+        address: ListenAddress
+    ) throws {
+        let data = try DataFolder(path: folder, name: id, fileSystem: source.fileSystem)
         defer { data.release() }
         let member = data.member(address: "\(address)", isJoining: false)
-        guard let fresh = Formation(member: member, expected: 1).outcome else { return }
+        guard let fresh = Formation(member: member, expected: 1).outcome else {
+            preconditionFailure("a single node forms its cluster at once")
+        }
         let restore = ClusterRestore(
-            directory: unfinished, member: member, clusterID: fresh.id, controller: snapshot, fileSystem: fileSystem)
+            directory: folder, member: member, clusterID: fresh.id, controller: controller,
+            fileSystem: source.fileSystem)
         try restore.run(manifest.groups.compactMap { ClusterRestore.Group($0, in: source) })
         try data.adopt(FormedCluster(id: fresh.id, founders: [member], membership: restore.membership))
         try data.noteRegistry()
-        try fileSystem.rename(unfinished, to: folder)
-        try fileSystem.syncDirectory(fileSystem.directory(of: folder))
     }
 }
