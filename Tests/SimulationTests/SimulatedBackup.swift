@@ -1,0 +1,81 @@
+// Backs up a simulated cluster by the shipped plan, and restores it on another one's only node.
+import Broker
+import Cluster
+import FileIO
+import Raft
+import SimulatedIO
+import StrataNode
+import Synchronization
+import Testing
+
+extension SimulatedCluster {
+    /// Repeats a request at random nodes until one of them succeeds.
+    func ask<Value: Sendable>(
+        _ request: (Node, @escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
+    ) throws -> Value {
+        var last: Result<Value, RequestError>?
+        for _ in 0..<200 {
+            let node = try #require(nodes.filter(\.isUp).randomElement(using: &world.random)?.node)
+            let answer = Mutex<Result<Value, RequestError>?>(nil)
+            request(node) { result in answer.withLock { $0 = result } }
+            world.run(for: 2_000_000_000) { answer.withLock { $0 != nil } }
+            last = answer.withLock { $0 }
+            if case .success? = last { break }
+            world.run(for: 20_000_000)
+        }
+        return try #require(last).get()
+    }
+}
+
+struct SimulatedBackup {
+    private let disk = SimulatedFileSystem(seed: 1)
+    private var groups: [GroupID: ClusterRestore.Group] = [:]
+    private var controller: ControllerSnapshot?
+
+    /// - Parameters:
+    ///   - isInOldOrder: copies as release df83b4e2 could: the controller first, and the coordinators last.
+    ///   - meanwhile: runs after each copy.
+    init(of cluster: SimulatedCluster, isInOldOrder: Bool, meanwhile: () throws -> Void) throws {
+        var plan = BackupPlan()
+        var postponed: [BackupPlan.Part] = []
+        while let part = plan.next() {
+            if isInOldOrder, part == .controller, controller != nil { continue }
+            let isCoordinator = part.name.hasPrefix(TopicRecord.consumerGroups)
+            if isInOldOrder, isCoordinator {
+                postponed.append(part)
+                continue
+            }
+            try copy(part, from: cluster)
+            if part == .controller { plan.learn(try #require(controller).state) }
+            if !isCoordinator { try meanwhile() }
+        }
+        for part in postponed { try copy(part, from: cluster) }
+    }
+
+    private mutating func copy(_ part: BackupPlan.Part, from cluster: SimulatedCluster) throws {
+        let copy: GroupBackup = try cluster.ask { node, completion in
+            guard let executor = cluster.nodes.first(where: { $0.node === node })?.executor else { return }
+            NodeBackup(inbox: node.host.inbox, blocking: executor).backup(part.group, completion: completion)
+        }
+        var files: [String: [UInt8]] = [:]
+        while let chunk = try copy.next() { files[chunk.file, default: []] += chunk.bytes }
+        let (folder, names) = ("backup/\(part.name)", copy.files.map(\.name))
+        try disk.createDirectory(folder)
+        for name in names { try disk.replaceFile("\(folder)/\(name)", with: files[name] ?? []) }
+        groups[part.group] = ClusterRestore.Group(
+            id: part.group, format: copy.format, point: copy.point, nextOffset: copy.nextOffset, folder: folder,
+            files: names)
+        if part == .controller { controller = try ControllerSnapshot(encoded: files[names[0]] ?? [], from: folder) }
+    }
+
+    /// Replaces the data folder of a node that is down. A power cut follows, which the folder must survive.
+    func restore(on node: SimulatedNode) throws {
+        try DiskImage(of: "backup", on: disk).restore("backup", on: node.fileSystem)
+        try DiskImage.delete("data", on: node.fileSystem)
+        try ClusterRestore(
+            directory: "data", member: node.member, clusterID: node.formed.id, controller: try #require(controller),
+            fileSystem: node.fileSystem
+        ).run(Array(groups.values))
+        node.fileSystem.crash()
+    }
+}
