@@ -212,7 +212,7 @@ let package = Package(
             "FrontEndKit", in: "Server/FrontEnd",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "KeyValue", "PosixIO", "Raft", "ServerConfig",
-                "Telemetry", hummingbird, lifecycle, logging, system, tracing,
+                "Telemetry", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
             ] + grpc + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",

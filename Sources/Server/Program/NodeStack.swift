@@ -72,8 +72,11 @@ struct NodeStack {
                     diagnostics: runtime.inbox.diagnostics, connections: connections,
                     authenticator: authenticator, logger: logger))
         }
-        if let certificates { services.append(CertificateReload(certificates: certificates, logger: logger)) }
-        if certificates != nil { services.append(RemovedPeers(gate: gate, logger: logger)) }
+        if let certificates {
+            let host = try? ListenAddress(parsing: member.address).host
+            services.append(CertificateReload(certificates: certificates, host: host, logger: logger))
+            services.append(RemovedPeers(gate: gate, logger: logger))
+        }
         if configuration.access.mode == .off {
             services.append(UnguardedUsers(settings: configuration.access, gate: gate, logger: logger))
         }

@@ -35,16 +35,29 @@ struct IssuingAuthority {
         return files
     }
 
+    /// Writes a node's files with a chosen key and extensions.
+    func issue(_ name: String, key own: Certificate.PrivateKey, _ extensions: Certificate.Extensions) throws {
+        try own.serializeAsPEM().pemString.write(
+            toFile: "\(folder.path)/\(name).key", atomically: false, encoding: .utf8)
+        let subject = try DistinguishedName {
+            OrganizationalUnitName(CertificateIdentity.nodeUnit)
+            CommonName(name)
+        }
+        try sign(subject, own, days: 1, .notCertificateAuthority, extensions, to: "\(folder.path)/\(name).pem")
+    }
+
     private func sign(
         _ subject: DistinguishedName, _ own: Certificate.PrivateKey, days: Double, _ constraints: BasicConstraints,
-        to path: String
+        _ more: Certificate.Extensions = .init(), to path: String
     ) throws {
+        var extensions = more
+        try extensions.append(.init(constraints, critical: true))
         let certificate = try Certificate(
             version: .v3, serialNumber: .init(), publicKey: own.publicKey,
             notValidBefore: Date(timeIntervalSinceNow: -864_000),
             notValidAfter: Date(timeIntervalSinceNow: days * 86_400),
             issuer: name, subject: subject, signatureAlgorithm: .ecdsaWithSHA256,
-            extensions: Certificate.Extensions { Critical(constraints) }, issuerPrivateKey: key)
+            extensions: extensions, issuerPrivateKey: key)
         try certificate.serializeAsPEM().pemString.write(toFile: path, atomically: false, encoding: .utf8)
     }
 }

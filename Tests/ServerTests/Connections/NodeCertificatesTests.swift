@@ -1,10 +1,14 @@
 // A node reports bad certificates and unsafe listeners at its start. A reload never replaces good files with bad ones.
 import ArgumentParser
+import Crypto
 import Foundation
 import SuiteTraits
+import SwiftASN1
 import Testing
+import X509
 
 @testable import FrontEndKit
+@testable import ServerCommands
 @testable import ServerConfig
 
 @Suite(.shared) struct NodeCertificatesTests {
@@ -43,6 +47,62 @@ import Testing
         #expect(certificates.reload() == .unchanged && certificates.current.expiry == first)
         try authority.issue("n1", days: 2)
         #expect(certificates.reload() == .reloaded && certificates.current.expiry > first)
+    }
+
+    @Test func certificatesThatNobodyCouldConnectWithAreRefusedEverywhere() throws {
+        let files = try authority.issue("n1")
+        let certificates = try NodeCertificates(files, node: "n1")
+        let first = certificates.current.files
+        let line = ["--tls-certificate", files.certificate, "--tls-key", files.key, "--tls-authority", files.authority]
+        let configuration = try NodeOptions.parse(line).sources(environment: [:]).effective().configuration()
+        let usual = Certificate.PrivateKey(P256.Signing.PrivateKey())
+        let unknown = Certificate.Extension(oid: [1, 3, 6, 1, 4, 1, 32473, 1], critical: true, value: [5, 0])
+        let cases: [(Certificate.PrivateKey, Certificate.Extensions, String)] = [
+            (.init(Curve25519.Signing.PrivateKey()), .init(), "Ed25519"),
+            (.init(P521.Signing.PrivateKey()), .init(), "P-521"),
+            (usual, try .init { KeyUsage(keyEncipherment: true) }, "digitalSignature"),
+            (usual, try .init { try ExtendedKeyUsage([.serverAuth]) }, "clientAuth"),
+            (usual, try .init([unknown]), "trial handshake"),
+        ]
+        for (key, extensions, words) in cases {
+            try authority.issue("n1", key: key, extensions)
+            #expect("\(certificates.reload())".contains(words))
+            #expect(certificates.current.files == first)
+            #expect(problem { try NodeCertificates(files, node: "n1") }.contains(words))
+            #expect(DoctorFinding.certificates(of: configuration).map(\.verdict) == [.bad])
+        }
+        try authority.issue("n1", key: .init(P384.Signing.PrivateKey()), .init())
+        #expect("\(certificates.reload(now: Date(timeIntervalSinceNow: -1_000_000)))".contains("not valid before"))
+        #expect(certificates.reload() == .reloaded)
+        #expect(DoctorFinding.certificates(of: configuration).map(\.verdict) == [.good])
+    }
+
+    @Test func halfWrittenAuthoritiesAreRefused() throws {
+        let files = try authority.issue("n1")
+        let certificates = try NodeCertificates(files, node: "n1")
+        let own = try String(contentsOfFile: files.authority, encoding: .utf8) + "\n"
+        let other = try String(contentsOfFile: foreign.issue("n1").authority, encoding: .utf8)
+        for length in [1, 12, 27, 28, 100, other.count - 3] {
+            try (own + other.prefix(length)).write(toFile: files.authority, atomically: false, encoding: .utf8)
+            #expect(certificates.reload() != .reloaded, "\(length) bytes of the second authority")
+        }
+        try (own + other).write(toFile: files.authority, atomically: false, encoding: .utf8)
+        #expect(certificates.reload() == .reloaded)
+    }
+
+    @Test func aNewCertificateKeepsTheHostThatClientsAreSentTo() throws {
+        func issue(_ hosts: GeneralName...) throws {
+            try authority.issue("n1", key: .init(P256.Signing.PrivateKey()), .init { SubjectAlternativeNames(hosts) })
+        }
+        let files = try authority.issue("n1")
+        try issue(.dnsName("n1.example"), .ipAddress(ASN1OctetString(contentBytes: [127, 0, 0, 1])))
+        let certificates = try NodeCertificates(files, node: "n1")
+        try issue(.dnsName("n2.example"))
+        for host in ["n1.example", "127.0.0.1"] {
+            #expect("\(certificates.reload(host: host))".contains("does not name \(host)"))
+        }
+        try issue(.dnsName("*.example"))
+        #expect(certificates.reload(host: "N1.example") == .reloaded)
     }
 
     @Test func onlyASecuredNodeListensBeyondLoopback() {

@@ -27,6 +27,7 @@ package struct DoctorCommand: AsyncParsableCommand {
             MachineChecks.space(in: configuration.data), MachineChecks.syncLatency(in: configuration.data),
         ]
         findings += await NetworkChecks(configuration: configuration, options: options).run()
+        findings += DoctorFinding.certificates(of: configuration)
         var table = TextTable(["CHECK", "FOUND", "VERDICT", "WHAT TO DO"])
         for finding in findings {
             table.add([finding.check, finding.found, finding.verdict.rawValue, finding.remedy ?? ""])

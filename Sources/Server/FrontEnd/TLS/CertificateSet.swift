@@ -1,7 +1,8 @@
 // One version of a node's certificate, key and authorities, checked, with the TLS contexts that are made of them. Files
 // that the node's peers would refuse must never become a set: the operator learns the reason here, in one sentence,
 // and not from failed handshakes.
-import Foundation
+import Crypto
+package import Foundation
 import NIOCore
 package import NIOSSL
 import ServerConfig
@@ -46,7 +47,9 @@ package struct CertificateSet: Sendable {
     /// The node that the certificate names.
     package let node: String
     /// When the first certificate between the node's own and its authority's expires.
-    let expiry: Date
+    package let expiry: Date
+    /// The alternative names of the node's certificate.
+    private let hosts: [GeneralName]
     private let acceptingGRPC: NIOSSLContext
     private let acceptingHTTP: NIOSSLContext
     private let dialingGRPC: NIOSSLContext
@@ -64,6 +67,8 @@ package struct CertificateSet: Sendable {
         self.files = files
         self.node = try Self.name(in: chain.parsed[0], expected: node, source)
         expiry = try Self.expiry(of: chain.parsed, roots: roots.parsed, now: now, source)
+        hosts = (try? chain.parsed[0].extensions.subjectAlternativeNames).map { Array($0) } ?? []
+        try Self.checkKey(of: chain.parsed[0], source)
 
         func context(_ verification: CertificateVerification, _ alpn: [String]) throws(ServerError) -> NIOSSLContext {
             var configuration = TLSConfiguration.makeServerConfiguration(
@@ -84,6 +89,37 @@ package struct CertificateSet: Sendable {
         acceptingGRPC = try context(.optionalVerification, ["h2"])
         acceptingHTTP = try context(.optionalVerification, ["http/1.1"])
         dialingGRPC = try context(.noHostnameVerification, ["h2"])
+        let pairs = [
+            (dialingWithoutALPN, acceptingWithoutALPN), (dialingGRPC, acceptingGRPC),
+            (dialingWithoutALPN, acceptingHTTP),
+        ]
+        for (dialing, accepting) in pairs {
+            guard let failure = TrialHandshake.failure(dialing: dialing, accepting: accepting) else { continue }
+            throw .configuration(
+                "\(source) fails a trial handshake (\(failure)); check it with `openssl verify -purpose sslserver`, "
+                    + "and with `-purpose sslclient`")
+        }
+    }
+
+    /// Whether a client that dials this host accepts the certificate (RFC 6125, section 6.4).
+    func covers(host: String) -> Bool {
+        var bytes: [UInt8]?
+        // Unsafe: the addresses are C structures, which are copied at once.
+        switch try? SocketAddress(ipAddress: host, port: 0) {
+        case .v4(let address)?: bytes = withUnsafeBytes(of: address.address.sin_addr) { Array($0) }
+        case .v6(let address)?: bytes = withUnsafeBytes(of: address.address.sin6_addr) { Array($0) }
+        default: break
+        }
+        let name = host.lowercased()
+        guard !hosts.isEmpty else { return bytes == nil && name == node.lowercased() }
+        return hosts.contains { entry in
+            switch entry {
+            case .ipAddress(let address): bytes == Array(address.bytes)
+            case .dnsName(let pattern):
+                bytes == nil && [name, "*" + name.drop { $0 != "." }].contains(pattern.lowercased())
+            default: false
+            }
+        }
     }
 
     /// For the connections that a listener accepts. It verifies a client's certificate if the client has one.
@@ -105,7 +141,26 @@ package struct CertificateSet: Sendable {
         guard let loaded = try? NIOSSLCertificate.fromPEMBytes(bytes), !loaded.isEmpty,
             let parsed = try? loaded.map({ try Certificate(derEncoded: $0.toDERBytes()) })
         else { throw .configuration("\(source) holds no usable certificate; give X.509 certificates in PEM") }
+        // The parser takes the beginning of a BEGIN line for a comment.
+        let lastLine = bytes.split { "\r\n".utf8.contains($0) }.last ?? []
+        guard !"-----BEGIN CERTIFICATE-----".utf8.starts(with: lastLine) else {
+            throw .configuration("\(source) ends within a certificate; write all of it, and rename it into place")
+        }
         return (loaded, parsed)
+    }
+
+    /// Names the common reasons for a failed handshake, which the TLS library reports by numbers.
+    private static func checkKey(of leaf: Certificate, _ source: String) throws(ServerError) {
+        let isP521 = P521.Signing.PublicKey(leaf.publicKey) != nil
+        if isP521 || Curve25519.Signing.PublicKey(leaf.publicKey) != nil {
+            throw .configuration(
+                "\(source) has a key of the kind \(isP521 ? "P-521" : "Ed25519"), which peers and many clients refuse; "
+                    + "use P-256, P-384 or RSA")
+        }
+        if let usage = try? leaf.extensions.keyUsage, !usage.digitalSignature {
+            throw .configuration(
+                "\(source) needs digitalSignature in its key usage, because TLS 1.3 signs with the key")
+        }
     }
 
     private static func name(in leaf: Certificate, expected: String?, _ source: String) throws(ServerError) -> String {

@@ -45,7 +45,8 @@ package final class NodeCertificates: Sendable {
     package func dialContext(alpn: [String]) -> NIOSSLContext { current.dialContext(alpn: alpn) }
 
     /// Reads the files again, which blocks. It compares contents, because times miss a link that was swapped.
-    func reload(now: Date = Date()) -> Reload {
+    /// - Parameter host: where clients are sent. If the old certificate names it, the new one must too.
+    func reload(host: String? = nil, now: Date = Date()) -> Reload {
         let old = current
         do throws(ServerError) {
             let files = try CertificateFiles(settings)
@@ -54,6 +55,11 @@ package final class NodeCertificates: Sendable {
                 return .unchanged
             }
             let set = try CertificateSet(files, settings: settings, node: old.node, now: now)
+            if let host, old.covers(host: host), !set.covers(host: host) {
+                throw .configuration(
+                    "--tls-certificate \(settings.certificate) does not name \(host), where clients are sent; add it "
+                        + "to the alternative names, or restart with another --advertise")
+            }
             state.withLock { $0 = State(set: set, reloads: $0.reloads + 1) }
             return .reloaded
         } catch {
@@ -84,9 +90,12 @@ package struct CertificateReload: Service {
     package static let interval = Duration.seconds(1)
 
     package let certificates: NodeCertificates
+    /// The host that the node tells its clients.
+    package let host: String?
     package let logger: Logger
 
-    package init(certificates: NodeCertificates, logger: Logger) {
+    package init(certificates: NodeCertificates, host: String?, logger: Logger) {
+        self.host = host
         self.certificates = certificates
         self.logger = logger
     }
@@ -100,7 +109,7 @@ package struct CertificateReload: Service {
             var wasExpired = false
             while true {
                 try await Task.sleep(for: Self.interval)
-                let reload = try await thread.runIfActive { certificates.reload() }
+                let reload = try await thread.runIfActive { certificates.reload(host: host) }
                 let expiry = certificates.current.expiry
                 switch reload {
                 case .unchanged: break

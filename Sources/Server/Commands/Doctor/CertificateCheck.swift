@@ -1,0 +1,18 @@
+// The check of `Server doctor` for TLS. It must never judge the files otherwise than a node that starts.
+import Foundation
+import FrontEndKit
+import ServerConfig
+
+extension DoctorFinding {
+    /// Loads the node's certificate files, with a trial handshake. Nothing if the node has no TLS.
+    static func certificates(of configuration: ServerConfiguration) -> [DoctorFinding] {
+        guard let tls = configuration.tls else { return [] }
+        do throws(ServerError) {
+            let set = try NodeCertificates(tls, node: configuration.id).current
+            let found = "of \(set.node), valid until \(set.expiry.ISO8601Format())"
+            return [DoctorFinding(check: "certificate", found: found, verdict: .good)]
+        } catch {
+            return [DoctorFinding(check: "certificate", found: "not usable", verdict: .bad, remedy: error.description)]
+        }
+    }
+}
