@@ -31,6 +31,8 @@ public struct ClientOptions: Hashable, Sendable {
     public var tls: ClientTLS?
     /// The password or the token that each call carries. Without ``tls`` it is sent only to loopback addresses.
     public var credentials: Credentials?
+    /// A password that is not UTF-8, which no `String` can hold. It replaces the password of ``credentials``.
+    package var passwordBytes: [UInt8]?
 
     /// Creates the default options, which suit servers in the same data centre.
     public init() {}

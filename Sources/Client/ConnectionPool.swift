@@ -60,7 +60,7 @@ final class ConnectionPool: Sendable {
                     try ConnectionPool.transport(host, port, options, handshakes)
                 }
                 let interceptors = options.credentials.map {
-                    [AuthorizationInterceptor(authorization: $0.authorization)]
+                    [AuthorizationInterceptor(authorization: $0.authorization(passwordBytes: options.passwordBytes))]
                 }
                 let client = GRPCClient(transport: transport, interceptors: interceptors ?? [])
                 let hasEnded = EndedFlag()

@@ -20,9 +20,11 @@ public enum Credentials: Hashable, Sendable, CustomStringConvertible, CustomRefl
     public var customMirror: Mirror { Mirror(self, children: [:]) }
 
     /// The value of the `authorization` header (RFC 7617, RFC 6750).
-    package var authorization: String {
+    /// - Parameter passwordBytes: replaces the password, if given.
+    package func authorization(passwordBytes: [UInt8]?) -> String {
         switch self {
-        case .password(let user, let password): "Basic " + Data("\(user):\(password)".utf8).base64EncodedString()
+        case .password(let user, let password):
+            "Basic " + Data(Array("\(user):".utf8) + (passwordBytes ?? Array(password.utf8))).base64EncodedString()
         case .token(let token): "Bearer " + token
         }
     }

@@ -26,15 +26,22 @@ extension SecurityFlags {
         switch (user, passwordFile, tokenFile) {
         case (nil, nil, nil): break
         case (let user?, let file?, nil):
-            options.credentials = .password(user: user, password: try Self.secret(in: file))
-        case (nil, nil, let file?): options.credentials = .token(try Self.secret(in: file))
+            let bytes = try Self.secret(in: file)
+            let text = String(validating: bytes, as: UTF8.self)
+            options.credentials = .password(user: user, password: text ?? "")
+            if text == nil { options.passwordBytes = bytes }
+        case (nil, nil, let file?):
+            guard let token = String(validating: try Self.secret(in: file), as: UTF8.self) else {
+                throw ClientError(.invalid, "\(file) holds no token; a token is one word of ASCII characters")
+            }
+            options.credentials = .token(token)
         default: throw ClientError(.invalid, "give either --user with --password-file, or --token-file")
         }
         return options
     }
 
-    /// The first line of a file, which may be a pipe.
-    package static func secret(in file: String) throws(ClientError) -> String {
+    /// The first line of a file, which may be a pipe. The bytes may be in any encoding.
+    package static func secret(in file: String) throws(ClientError) -> [UInt8] {
         guard let handle = FileHandle(forReadingAtPath: file) else {
             throw ClientError(.invalid, "\(file) can't be read; check its name and its permissions")
         }
@@ -44,6 +51,6 @@ extension SecurityFlags {
         guard (1...secretBytesMax).contains(line.count) else {
             throw ClientError(.invalid, "the first line of \(file) must hold a secret of 1 to \(secretBytesMax) bytes")
         }
-        return String(decoding: line, as: UTF8.self)
+        return Array(line)
     }
 }

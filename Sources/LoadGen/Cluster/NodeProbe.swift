@@ -96,7 +96,7 @@ package struct NodeProbe: Sendable {
         // Nodes come and go, so no plain connection is kept. With TLS, a handshake for each probe would load the node.
         var headers: HTTPHeaders = access.tls == nil ? ["Connection": "close"] : [:]
         if !json.isEmpty { headers.add(name: "Content-Type", value: "application/json") }
-        if let credentials = access.credentials { headers.add(name: "Authorization", value: credentials.authorization) }
+        if let field = access.authorization { headers.add(name: "Authorization", value: field) }
         guard access.mayConnect(to: address),
             let request = try? HTTPClient.Request(
                 url: "\(access.tls == nil ? "http" : "https")://\(address)\(path)",

@@ -10,6 +10,10 @@ import StorageLab
 /// The program `LoadGen`.
 package enum LoadGenProgram {
     package static func main() {
+        if let problem = RawArguments.problem {
+            StandardError.write("LoadGen: \(problem)\n")
+            exit(ExitStatus.usage.rawValue)
+        }
         let arguments = SingleDash.normalise(Array(CommandLine.arguments.dropFirst()), for: LoadGenCommand.self)
         exit(run(arguments).rawValue)
     }

@@ -70,7 +70,8 @@ struct HTTPCall {
         request.method = HTTPMethod(rawValue: method)
         if let credentials = options.credentials {
             try credentials.checkSending(to: address.host, isEncrypted: options.tls != nil)
-            request.headers.add(name: "Authorization", value: credentials.authorization)
+            let field = credentials.authorization(passwordBytes: options.passwordBytes)
+            request.headers.add(name: "Authorization", value: field)
         }
         if let body {
             request.headers.add(name: "Content-Type", value: "application/json")

@@ -19,16 +19,30 @@ package struct UsersCommand: AsyncParsableCommand {
 
     /// The body of a request. Fields that are nil are left out.
     private struct Body: Encodable {
-        var token, name, password: String?
+        var name: String?
         var roles, permissions: [String]?
         var seconds: UInt64?
+        /// A secret goes as text if it is UTF-8, because older nodes know no other form.
+        var token, password: String?
+        var tokenBase64, passwordBase64: String?
+
+        /// Adds the password of a file, if there is one.
+        func withPassword(in file: String?, _ options: ClusterCommand.Options) throws -> Body {
+            guard let file else { return self }
+            var body = self
+            (body.password, body.passwordBase64) = try secret(in: file)
+            try options.checkSendingSecret()
+            return body
+        }
     }
 
     private static var passwordHelp: ArgumentHelp { "A file whose first line is the new password, or /dev/stdin." }
 
-    private static func secret(in file: String) throws -> String {
+    private static func secret(in file: String) throws -> (text: String?, base64: String?) {
         do throws(ClientError) {
-            return try SecurityOptions.secret(in: file)
+            let bytes = try SecurityOptions.secret(in: file)
+            let text = String(validating: bytes, as: UTF8.self)
+            return (text, text == nil ? Data(bytes).base64EncodedString() : nil)
         } catch {
             throw CommandError.usage(error.description)
         }
@@ -58,9 +72,9 @@ package struct UsersCommand: AsyncParsableCommand {
         var newPasswordFile: String
 
         func run() async throws {
-            let body = try Body(token: secret(in: bootstrapFile), name: name, password: secret(in: newPasswordFile))
-            try options.checkSendingSecret()
-            _ = try await options.change("POST", "/bootstrap", body)
+            var body = Body(name: name)
+            (body.token, body.tokenBase64) = try secret(in: bootstrapFile)
+            _ = try await options.change("POST", "/bootstrap", body.withPassword(in: newPasswordFile, options))
             StandardOutput.write("\(name) is the first administrator; the token is used up")
         }
     }
@@ -102,8 +116,7 @@ package struct UsersCommand: AsyncParsableCommand {
         var newPasswordFile: String?
 
         func run() async throws {
-            let body = Body(name: name, password: try newPasswordFile.map { try secret(in: $0) }, roles: role)
-            if body.password != nil { try options.checkSendingSecret() }
+            let body = try Body(name: name, roles: role).withPassword(in: newPasswordFile, options)
             _ = try await options.change("POST", "/users", body)
             StandardOutput.write("added user \(name)" + (role.isEmpty ? ", who has no role and may do nothing" : ""))
         }
@@ -127,8 +140,7 @@ package struct UsersCommand: AsyncParsableCommand {
             guard roles != nil || newPasswordFile != nil else {
                 throw CommandError.usage("say what changes: give --role, --no-roles or --new-password-file")
             }
-            let body = Body(password: try newPasswordFile.map { try secret(in: $0) }, roles: roles)
-            if body.password != nil { try options.checkSendingSecret() }
+            let body = try Body(roles: roles).withPassword(in: newPasswordFile, options)
             _ = try await options.change("PATCH", "/users/" + checked(name), body)
             StandardOutput.write("changed user \(name)")
         }

@@ -49,6 +49,10 @@ extension SettingValues {
     package init(environment: [String: String]) throws(ServerError) {
         self.init(source: "the environment")
         let known = Setting.all.map(\.variable) + [Setting.fileVariable]
+        // Foundation has replaced or dropped what is not UTF-8. Unsafe: only `getenv` has the original bytes.
+        for variable in known where getenv(variable).map({ String(validatingCString: $0) == nil }) == true {
+            throw .configuration("the environment variable \(variable) is not UTF-8; convert it")
+        }
         for (variable, text) in environment.sorted(by: { $0.key < $1.key })
         where variable.hasPrefix("STRATA_") && !Self.isServiceLink(variable, text) {
             if variable == Setting.fileVariable { continue }
@@ -108,7 +112,9 @@ extension SettingValues {
         guard bytes.count <= Self.fileBytesMax else {
             throw .configuration("\(source) has more than \(Self.fileBytesMax) bytes; is it the right one?")
         }
-        let text = String(decoding: bytes, as: UTF8.self)
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw .configuration("\(source) is not UTF-8; convert it")
+        }
         let document: JSONValue
         do throws(JSONFailure) {
             document = try isYAML ? YAMLDocument(text).value() : JSONReader.read(bytes)

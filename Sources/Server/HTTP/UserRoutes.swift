@@ -9,6 +9,8 @@
 //   PUT     /roles/NAME              {"permissions"}
 //   DELETE  /users/NAME  /users/NAME/tokens/ID  /roles/NAME
 //
+// A secret that is not UTF-8 comes as "passwordBase64" or "tokenBase64".
+//
 // All but the first two need `manage:users`, whose holder can give any role to anybody. Each change is audited. No
 // answer may show a hash, and no audit event a secret.
 package import AccessControl
@@ -72,10 +74,10 @@ package struct UserRoutes: Sendable {
                 sentence: "send a body of at most \(Self.bootstrapBodyBytesMax) bytes, with Content-Length")
         }
         let body = try await HTTPBody(
-            of: request, context, known: ["token", "name", "password"],
+            of: request, context, known: ["token", "tokenBase64", "name", "password", "passwordBase64"],
             example: #"{"token":"...","name":"ada","password":"..."}"#)
         let caller = context.caller
-        if let refusal = bootstrapToken.refusal(of: try body.text("token") ?? [], from: caller.origin.host) {
+        if let refusal = bootstrapToken.refusal(of: try body.bytes("token") ?? [], from: caller.origin.host) {
             throw caller.refuse(refusal, "user.bootstrap", "users")
         }
         // A token that is used up must not cost a hash or an entry of the log. The controller decides a race.
@@ -99,7 +101,7 @@ package struct UserRoutes: Sendable {
 
     private func addUser(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let body = try await HTTPBody(
-            of: request, context, known: ["name", "password", "roles"],
+            of: request, context, known: ["name", "password", "passwordBase64", "roles"],
             example: #"{"name":"ada","password":"...","roles":["monitor"]}"#)
         let (name, roles) = try (body.required("name"), body.words("roles") ?? [])
         return try await manage(.addUser(name: name, password: password(in: body), roles: roles), context)
@@ -107,7 +109,8 @@ package struct UserRoutes: Sendable {
 
     private func changeUser(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         let body = try await HTTPBody(
-            of: request, context, known: ["password", "roles"], example: #"{"password":"...","roles":["monitor"]}"#)
+            of: request, context, known: ["password", "passwordBase64", "roles"],
+            example: #"{"password":"...","roles":["monitor"]}"#)
         let roles = try body.words("roles")
         let password = try await password(in: body)
         guard roles != nil || password != nil else { throw HTTPProblem.badRequest("give 'password', 'roles' or both") }
@@ -178,7 +181,7 @@ package struct UserRoutes: Sendable {
     }
 
     private func password(in body: HTTPBody) async throws -> PasswordHash? {
-        guard let password = try body.text("password") else { return nil }
+        guard let password = try body.bytes("password") else { return nil }
         let allowed = Self.passwordBytesAllowed
         guard allowed.contains(password.count) else {
             throw HTTPProblem.badRequest(

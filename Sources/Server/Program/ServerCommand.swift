@@ -42,6 +42,7 @@ package struct ServerCommand: AsyncParsableCommand {
     }
 
     private static func run(_ typed: ArraySlice<String>) async throws {
+        if let problem = RawArguments.problem { throw CommandError.usage(problem) }
         let arguments = SingleDash.normalise(Array(typed), for: Self.self)
         if ["--help", "-h", "help"].contains(where: { [$0] == arguments }) {
             StandardOutput.write(page: help)

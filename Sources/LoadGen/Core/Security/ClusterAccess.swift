@@ -38,6 +38,8 @@ package struct AccessOptions: ParsableArguments, SecurityFlags {
 package struct ClusterAccess: Sendable {
     package private(set) var tls: ClientTLS?
     package var credentials: Credentials?
+    /// The password of `credentials`, if it is not UTF-8.
+    private var passwordBytes: [UInt8]?
     /// For RESP connections.
     private(set) var context: NIOSSLContext?
     /// The flags that give another LoadGen process the same access.
@@ -63,6 +65,7 @@ package struct ClusterAccess: Sendable {
             let options = try flags.readOptions()
             tls = options.tls
             credentials = options.credentials
+            passwordBytes = options.passwordBytes
             context = try options.tls.map { try NIOSSLContext(configuration: $0.configuration) }
             let hasUser = options.credentials != nil || flags.certFile != nil
             if tls != nil { label = (hasUser ? SecurityLevel.full : .tls).rawValue }
@@ -70,6 +73,9 @@ package struct ClusterAccess: Sendable {
             throw .usage("\(error)")
         }
     }
+
+    /// The value of the `Authorization` header; nil without credentials.
+    package var authorization: String? { credentials?.authorization(passwordBytes: passwordBytes) }
 
     /// False when the credentials would cross a network in plain text, or the token is malformed.
     package func mayConnect(to address: SocketAddress) -> Bool {
@@ -84,6 +90,7 @@ package struct ClusterAccess: Sendable {
         var options = options
         options.tls = tls
         options.credentials = credentials
+        options.passwordBytes = passwordBytes
         return try StrataClient(endpoints: endpoints, options: options)
     }
 
@@ -96,7 +103,13 @@ package struct ClusterAccess: Sendable {
         case nil where tls != nil: words = ["PING"]
         case nil: return nil
         }
-        return Array(("*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()).utf8)
+        var arguments = words.map { Array($0.utf8) }
+        if let passwordBytes { arguments[arguments.count - 1] = passwordBytes }
+        return arguments.reduce(into: Array("*\(words.count)\r\n".utf8)) { request, argument in
+            request += "$\(argument.count)\r\n".utf8
+            request += argument
+            request += "\r\n".utf8
+        }
     }
 }
 
