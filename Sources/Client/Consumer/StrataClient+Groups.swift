@@ -87,7 +87,7 @@ extension StrataClient {
     /// - Throws: ``ClientError/Code/unavailable`` if a coordinator can't be reached in time.
     public func groups() async throws(ClientError) -> [GroupInfo] {
         let deadline = newDeadline
-        var found: [String: GroupInfo] = [:]
+        var found: [[UInt8]: GroupInfo] = [:]
         var answered: Set<UInt32> = []
         var next: [String] = []
         while true {
@@ -101,7 +101,7 @@ extension StrataClient {
                 }
             }
             if response.hasError { throw ClientError(response.error) }
-            for group in response.groups { found[group.name] = GroupInfo(group) }
+            for group in response.groups { found[Array(group.name.utf8)] = GroupInfo(group) }
             answered.formUnion(response.coordinators)
             if answered.count >= Int(response.coordinatorCount) { break }
             if next.isEmpty {

@@ -88,7 +88,7 @@ extension ReplicatedBroker: TopicAdministration {
         let all = members.current
         var replicas: [NodeID] = []
         for node in nodes {
-            guard let member = all.member(named: node) else {
+            guard let member = all.member(spelled: node) else {
                 let names = all.members.map(\.member.name).joined(separator: ", ")
                 return completion(
                     .failure(.invalid(.membership, "\(node) is not a member; the members are \(names)")))

@@ -28,9 +28,11 @@ public final class TopicTable: Sendable {
     /// Creates an empty table.
     public init() {}
 
-    /// Returns the topic with this name, if any.
+    /// Returns the topic whose name has exactly these bytes, if any.
     public func record(_ name: String) -> TopicRecord? {
-        content.withLock { $0.topics[name] }
+        // Names are ASCII. The dictionary takes the Kelvin sign for a K, but that has more bytes.
+        let record = content.withLock { $0.topics[name] }
+        return record?.name.utf8.count == name.utf8.count ? record : nil
     }
 
     /// Returns the topic with this id, if any.

@@ -14,6 +14,9 @@ struct ConsumerMembership: Hashable, Sendable {
 
     init(epoch: Int32 = 0) { self.epoch = epoch }
 
+    /// The instance id, with its own bytes, that equals this one as a string.
+    func spelling(ofInstance id: String) -> String? { memberByInstance[id].flatMap { members[$0]?.instanceID } }
+
     /// The earliest revocation deadline.
     var deadline: UInt64? { members.values.compactMap(\.revocationDeadline).min() }
 

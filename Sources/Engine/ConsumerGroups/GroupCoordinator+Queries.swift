@@ -222,11 +222,13 @@ extension GroupCoordinator {
     }
 
     /// The committed offsets of a group by partition; empty when there is no such group.
-    public func committedOffsets(of group: String) -> [CommittedOffset] { groups[group]?.offsets.sorted ?? [] }
+    public func committedOffsets(of group: String) -> [CommittedOffset] {
+        self.group(spelled: group)?.offsets.sorted ?? []
+    }
 
     /// The committed offset of one partition.
     public func committedOffset(of group: String, _ partition: TopicPartition) -> CommittedOffset? {
-        groups[group]?.offsets.entries[partition]
+        self.group(spelled: group)?.offsets.entries[partition]
     }
 
     /// The names of all groups, in order.
@@ -237,7 +239,7 @@ extension GroupCoordinator {
 
     /// Describes a group; nil when there is none.
     public func group(_ name: String) -> GroupDescription? {
-        guard let group = groups[name] else { return nil }
+        guard let group = group(spelled: name) else { return nil }
         let isClassic = group.type == .classic
         return GroupDescription(
             name: group.name, type: group.type, state: group.state,

@@ -177,6 +177,7 @@ struct Leadership: Sendable {
     /// The time for commands, in milliseconds: see ``ClusterClock``.
     var time: UInt64 = 0
     private var sessions: GroupSessions
+    private var spellings = GroupSpellings()
     /// Members that a proposed tick removes. They must not be told they are alive until it is applied or refused.
     private var ending: Set<GroupMemberName> = []
     /// The members of `ending` that a tick with an unknown outcome named.
@@ -202,6 +203,11 @@ struct Leadership: Sendable {
     }
 
     func isEnding(_ name: GroupMemberName) -> Bool { ending.contains(name) }
+
+    /// Why a request may not name this group; nil if it may.
+    mutating func refusal(ofName group: String, in groups: GroupCoordinator) -> RequestError? {
+        spellings.refusal(of: group, in: groups, now: now)
+    }
 
     /// A request of a member came in.
     mutating func noteContact(_ name: GroupMemberName, sessionTimeoutMs: UInt32) {

@@ -25,6 +25,7 @@ extension ReplicatedGroups {
         let name = GroupMemberName(group: join.group, member: join.memberID)
         lead(join.group, completion) { groups, leadership -> Result<GroupCommand, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }
+            if groups.hasLookalike(of: name, instance: join.instanceID) { return .failure(.lookalikeMember) }
             let most = groups.limits.sessionTimeoutMs.upperBound
             leadership.noteContact(name, sessionTimeoutMs: min(join.sessionTimeoutMs, most))
             var join = join
@@ -110,7 +111,9 @@ extension ReplicatedGroups {
 
     /// Removes a member from a classic group. The service fills in the request's time.
     public func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
-        order(leave.group, completion) { _, leadership in
+        order(leave.group, completion) { groups, leadership in
+            let name = GroupMemberName(group: leave.group, member: leave.memberID)
+            if groups.hasLookalike(of: name, instance: leave.instanceID) { return .failure(.lookalikeMember) }
             var leave = leave
             leave.time = leadership.time
             return .success(.classicLeave(leave))

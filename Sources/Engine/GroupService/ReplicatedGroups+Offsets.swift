@@ -22,7 +22,13 @@ extension ReplicatedGroups {
         var found: [String: [PlacedCommit]] = [:]
         for (place, commit) in commits.enumerated() {
             if case .success(let offsets) = resolved(commit.offsets) {
-                found[commit.group, default: []].append(PlacedCommit(place: place, commit: commit, offsets: offsets))
+                // The dictionary would take another spelling for the same group.
+                let placed = PlacedCommit(place: place, commit: commit, offsets: offsets)
+                if found[commit.group]?[0].commit.group.utf8.elementsEqual(commit.group.utf8) == false {
+                    order([placed], of: commit.group, answers)
+                } else {
+                    found[commit.group, default: []].append(placed)
+                }
                 continue
             }
             resolve(commit.offsets, { answers.set(place, $0) }) { [self] offsets in

@@ -99,7 +99,11 @@ public final class ReplicatedGroups: ConsumerGroupService {
             guard let coordinator = coordinator(id) else { return postpone(Self.opening) }
             let isTaken = blocking.offer {
                 do throws(StorageError) {
-                    switch try coordinator.lead(term: term, decide) {
+                    let decision = try coordinator.lead(term: term) { groups, leadership in
+                        leadership.refusal(ofName: group, in: groups).map { .failure($0) }
+                            ?? decide(groups, &leadership)
+                    }
+                    switch decision {
                     case .success(let decision)?: carryOut(decision, coordinator, term)
                     case .failure(let error)?: completion(.failure(error))
                     case nil: postpone(Self.opening)
@@ -227,6 +231,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         }
         lead(heartbeat.group, completion) { [directory] groups, leadership -> Result<GroupCommand?, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }
+            if groups.hasLookalike(of: name, instance: heartbeat.instanceID) { return .failure(.lookalikeMember) }
             var heartbeat = heartbeat
             heartbeat.time = leadership.time
             let topics = heartbeat.subscribedTopics ?? groups.subscribedTopics(group: name.group, member: name.member)
@@ -266,6 +271,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         order(member.group, completion) { groups, leadership in
+            if groups.hasLookalike(of: member, instance: instanceID) { return .failure(.lookalikeMember) }
             var heartbeat = GroupHeartbeat(
                 group: member.group, memberID: member.member, memberEpoch: comesBack ? -2 : -1, time: leadership.time)
             heartbeat.instanceID = instanceID

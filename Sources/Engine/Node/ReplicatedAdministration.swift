@@ -39,6 +39,13 @@ public final class ReplicatedAdministration: ClusterAdministration {
     public func change(
         _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
+        switch command {
+        case .remove(let name), .setRole(let name, _):
+            guard members.current.member(named: name) == members.current.member(spelled: name) else {
+                return completion(.failure(.invalid(.membership, "\(name) is not a member; names are ASCII")))
+            }
+        case .add, .move: break
+        }
         inbox.post(
             .propose(
                 .controller,
@@ -49,7 +56,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
     public func transfer(
         group: GroupID?, to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
     ) {
-        guard let target = members.current.member(named: name) else {
+        guard let target = members.current.member(spelled: name) else {
             let names = members.current.members.map(\.member.name).joined(separator: ", ")
             return completion(.failure(.invalid(.membership, "\(name) is not a member; the members are \(names)")))
         }

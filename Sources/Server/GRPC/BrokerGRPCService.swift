@@ -59,11 +59,12 @@ package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
         request: Strata_V1_FetchMetadataRequest, context: ServerContext
     ) async throws -> Strata_V1_FetchMetadataResponse {
         let cluster = try await describe(request.topics)
-        let wanted = Set(request.topics)
+        let wanted = Set(request.topics.map { Array($0.utf8) })
         return .with { response in
             response.clusterID = cluster.clusterID
             response.nodes = cluster.members.map { Strata_V1_NodeEndpoint($0) }
-            response.topics = cluster.topics.filter { wanted.isEmpty ? !$0.isInternal : wanted.contains($0.name) }
+            response.topics = cluster.topics
+                .filter { wanted.isEmpty ? !$0.isInternal : wanted.contains(Array($0.name.utf8)) }
                 .map { Strata_V1_TopicMetadata($0) }
             if let controller = cluster.controller { response.controller = Strata_V1_NodeEndpoint(controller) }
         }

@@ -122,6 +122,12 @@ public struct ClusterMembership: Hashable, Sendable {
 
     /// Returns the current member with this name, if any.
     public func member(named name: String) -> ClusterMember? { members.first { $0.member.name == name } }
+
+    /// The member whose name has exactly these bytes. ``member(named:)`` takes the Kelvin sign for a K, and must go on
+    /// doing so, because replicas apply old commands with it.
+    package func member(spelled name: String) -> ClusterMember? {
+        members.first { $0.member.name.utf8.elementsEqual(name.utf8) }
+    }
     /// Returns the current member with this id, if any.
     public func member(_ id: NodeID) -> ClusterMember? { members.first { $0.member.id == id } }
     /// The ids of the voters.

@@ -26,6 +26,8 @@ package enum CertificateIdentity: Hashable, Sendable {
         let isNode = attributes.contains {
             $0.type == .RDNAttributeType.organizationalUnitName && String($0.value) == Self.nodeUnit
         }
+        // Members' names are ASCII, and are compared as strings, for which the Kelvin sign is a K.
+        guard !isNode || name.utf8.allSatisfy({ $0 < 0x80 }) else { return nil }
         self = isNode ? .node(name) : .user(name)
     }
 }
