@@ -46,7 +46,8 @@ package struct AccessInterceptor: ServerInterceptor {
         if rule.shape == .upload {
             var checked = request
             checked.messages = RPCAsyncSequence(
-                wrapping: request.messages.map { (message: Input) throws -> Input in
+                wrapping: request.messages.map { (message: Input) async throws -> Input in
+                    if rule.effect == .changes { try await caller.confirm() }
                     try rule.check(message, caller)
                     return message
                 })
@@ -55,6 +56,8 @@ package struct AccessInterceptor: ServerInterceptor {
         }
         let single = try await ServerRequest(stream: request)
         let message = single.message
+        let effect = rule.effect(of: message)
+        if effect == .changes { try await caller.confirm() }
         try rule.check(message, caller)
         try caller.admit(
             bytes: caller.countedBytes(of: message), isUrgent: method.service == Strata_V1_Admin.descriptor)
@@ -73,9 +76,14 @@ package struct AccessInterceptor: ServerInterceptor {
                 RPCWriter(
                     wrapping: WatchedWriter(writer: writer) { answers in
                         try await caller.pace(answers, until: context.cancellation)
+                        if effect == .changes { try await caller.confirm() }
                         try rule.check(message, caller)
                     })
             }
+        }
+        if effect == .reads, caller.user != nil {
+            try await caller.confirm()
+            try rule.check(message, caller)
         }
         guard rule.auditAction != nil || authenticator.limits.countsBytes else { return response }
         return try await Self.settle(response, rule, message, caller)

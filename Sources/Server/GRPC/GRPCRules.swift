@@ -21,13 +21,29 @@ struct GRPCRule: Sendable {
         case upload
     }
 
+    /// What a method does, which decides when the node must be sure that its users are up to date.
+    enum Effect: Sendable {
+        /// Before each request. A download: before each write of answers.
+        case changes
+        /// Before the answer is sent, because the read may have waited.
+        case reads
+        /// Never: the answer is this node's own view, which a node that is cut off must give too.
+        case showsOwnView
+    }
+
     let shape: Shape
+    var effect = Effect.changes
     /// Throws unless the caller may send this message.
     let check: @Sendable (any Sendable, Caller) throws -> Void
     /// The action in the audit log, if the method is administrative.
     let auditAction: String?
     /// The resource in the audit log.
     let subject: @Sendable (any Sendable) -> Resource
+
+    /// A stale read of a key asks for the node's own view.
+    func effect(of message: any Sendable) -> Effect {
+        effect == .reads && (message as? Strata_V1_GetRequest)?.consistency == .stale ? .showsOwnView : effect
+    }
 
     static let missing = AccessRefusal(.denied, "no permission allows this method; report it as a defect of Strata")
 
@@ -83,9 +99,27 @@ package struct GRPCRules: Sendable {
                 try caller.admit()
             }
         }
+        markEffects()
     }
 
     subscript(method: MethodDescriptor) -> GRPCRule? { rules[method] }
+
+    /// A method that is not named here counts as a change.
+    private mutating func markEffects() {
+        typealias Groups = Strata_V1_ConsumerGroups.Method
+        typealias Health = Grpc_Health_V1_Health.Method
+        typealias Log = Strata_V1_LogBroker.Method
+        let reading = [
+            Strata_V1_KeyValue.Method.Get.descriptor, Groups.FetchOffsets.descriptor, Groups.ListGroups.descriptor,
+            Groups.DescribeGroup.descriptor,
+        ]
+        let local = [
+            Health.Check.descriptor, Health.Watch.descriptor, Log.ListTopics.descriptor, Log.FetchMetadata.descriptor,
+            Strata_V1_Admin.Method.DescribeNode.descriptor,
+        ]
+        for method in reading { rules[method]?.effect = .reads }
+        for method in local + ReflectionGRPCService.methods { rules[method]?.effect = .showsOwnView }
+    }
 
     private mutating func addKeys() {
         typealias Keys = Strata_V1_KeyValue.Method

@@ -37,6 +37,7 @@ extension HTTPRoutes {
         let body = try await HTTPBody(
             of: request, context, known: ["name", "role"], example: #"{"name":"node4","role":"voter"}"#)
         // The permission may have been revoked while the body arrived.
+        try await context.caller.confirm()
         try context.caller.require(.manage, .cluster)
         let member = MemberRequest(name: try body.required("name"), role: try body.word("role"))
         return try await context.caller.audited("member.add", "node:" + member.name, detail: member.role ?? "voter") {
@@ -50,6 +51,7 @@ extension HTTPRoutes {
             throw HTTPProblem.badRequest("this request takes no query but force=true")
         }
         try await HTTPBody.refuseInput(of: request, context, beside: QueryParameters(request.uri.query))
+        try await context.caller.confirm()
         try context.caller.require(.manage, .cluster)
         let name = try context.parameters.require("name")
         return try await context.caller.audited("member.remove", "node:" + name, detail: isForced ? "forced" : "") {
@@ -72,6 +74,7 @@ extension HTTPRoutes {
         let body = try await HTTPBody(
             of: request, context, known: ["to", "group"], example: #"{"to":"node2","group":"keyvalue"}"#)
         // The permission may have been revoked while the body arrived.
+        try await context.caller.confirm()
         try context.caller.require(.manage, .cluster)
         let target = try body.required("to")
         let group = try body.word("group").map { text in

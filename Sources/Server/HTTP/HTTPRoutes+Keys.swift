@@ -62,7 +62,7 @@ extension HTTPRoutes {
                 "the parameter 'key' is missing; write /get?key=name, or send {\"key\":\"name\"} by POST")
         }
         try context.caller.require(.read, .key(key))
-        return try await get(key, try Self.consistency(consistency, staleness))
+        return try await get(key, try Self.consistency(consistency, staleness), context.caller)
     }
 
     private static func consistency(_ word: String?, _ staleness: String?) throws(HTTPProblem) -> ReadConsistency {
@@ -81,8 +81,13 @@ extension HTTPRoutes {
         }
     }
 
-    private func get(_ key: [UInt8], _ consistency: ReadConsistency) async throws -> Response {
+    private func get(_ key: [UInt8], _ consistency: ReadConsistency, _ caller: Caller) async throws -> Response {
         let value = try await pending.run(.read) { store.get(key: key, consistency: consistency, completion: $0) }.get()
+        // The read may have waited. A caller who accepts stale values is judged by the users that this node has.
+        if consistency == .linearizable || consistency == .lease {
+            try await caller.confirm()
+            try caller.require(.read, .key(key))
+        }
         var body = JSONText(capacity: key.count + (value?.count ?? 0) + 64)
         body.write("key", bytes: key)
         body.write("value", bytes: value ?? [])
@@ -141,6 +146,7 @@ extension HTTPRoutes {
     private func increment(_ key: [UInt8], by: Int64, _ session: WriteSequence?, _ caller: Caller) async throws
         -> Response
     {
+        try await caller.confirm()
         try caller.require(.increment(key: key, by: by))
         if let failure = caller.failure(usingSession: session?.client) { throw failure }
         let bits = try await pending.run(.write) {
@@ -153,6 +159,7 @@ extension HTTPRoutes {
     }
 
     private func write(_ write: KeyValueWrite, _ session: WriteSequence?, _ caller: Caller) async throws -> Response {
+        try await caller.confirm()
         try caller.require(write)
         if let failure = caller.failure(usingSession: session?.client) { throw failure }
         let index = try await pending.run(.write) { store.write(write, session: session, completion: $0) }.get()

@@ -43,6 +43,7 @@ extension HTTPRoutes {
 
     func openSession(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
         try await HTTPBody.refuseInput(of: request, context)
+        try await context.caller.confirm()
         try context.caller.require(.write, some: .key)
         let owner = context.caller.sessionOwner
         let client = try await pending.run(.write) { store.openSession(of: owner, completion: $0) }.get()
@@ -58,6 +59,7 @@ extension HTTPRoutes {
             throw HTTPProblem.badRequest("the parameter 'client' is missing; write /session?client=17")
         }
         try await HTTPBody.refuseInput(of: request, context, beside: parameters)
+        try await context.caller.confirm()
         try context.caller.require(.write, some: .key)
         if let failure = context.caller.failure(usingSession: client) { throw failure }
         _ = try await pending.run(.write) { store.closeSession(client, completion: $0) }.get()

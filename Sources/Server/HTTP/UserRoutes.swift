@@ -192,8 +192,11 @@ package struct UserRoutes: Sendable {
 
     /// Checks the permission again: a caller could hold a body back until after its own removal.
     private func manage(_ change: AccessChange, _ context: HTTPRequestContext) async throws -> Response {
+        try await context.caller.confirm()
         try context.caller.require(.manage, .users)
-        return try await commit(change, by: context.caller)
+        let response = try await commit(change, by: context.caller)
+        if change.mayEndRights { await authenticator.lease?.outlastOthers() }
+        return response
     }
 
     private func commit(_ change: AccessChange, by caller: Caller) async throws -> Response {
@@ -233,6 +236,13 @@ extension HTTPProblem {
 }
 
 extension AccessChange {
+    fileprivate var mayEndRights: Bool {
+        switch self {
+        case .changeUser, .removeUser, .revokeToken, .setRole: true
+        case .bootstrap, .addUser, .addToken, .removeRole: false
+        }
+    }
+
     fileprivate var auditFields: (action: String, resource: String, detail: String) {
         func detail(_ password: PasswordHash?, _ roles: [String]?) -> String {
             var parts = password == nil ? [] : ["new password"]

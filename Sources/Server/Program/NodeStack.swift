@@ -34,7 +34,7 @@ struct NodeStack {
         let runtime = NodeRuntime(logger: logger, metrics: metrics, fileSystem: fileSystem)
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
-            configuration, gate: gate, connections: connections, logger: logger)
+            configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.

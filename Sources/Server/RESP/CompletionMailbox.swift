@@ -2,6 +2,7 @@
 // mailbox. Completions that arrive before the loop drains it share one wake-up, and each connection answers its own
 // together. Completions are never processed on the engine's thread.
 import Cluster
+import FrontEndKit
 import NIOCore
 import Synchronization
 
@@ -9,6 +10,8 @@ import Synchronization
 enum RESPOutcome: Sendable {
     case written(Result<UInt64, RequestError>)
     case read(Result<[UInt8]?, RequestError>)
+    /// The caller may no longer see what was read.
+    case refused(AccessRefusal)
 }
 
 /// The completions that wait for one event loop.

@@ -1,5 +1,6 @@
-// Who a RESP connection belongs to, and which of its commands may run. Each command is screened once, in the order of
-// arrival. A stranger can only sign in (AUTH, HELLO with AUTH) or QUIT. It lives on its connection's event loop.
+// Who a RESP connection belongs to, and which of its commands may run. Each command is screened in the order of arrival.
+// A user's write is checked again when it starts, and a read when it ends. A stranger can only sign in (AUTH, HELLO
+// with AUTH) or QUIT. It lives on its connection's event loop.
 import AccessControl
 import Cluster
 import FrontEndKit
@@ -14,8 +15,10 @@ struct RESPAccess {
     private let authenticator: Authenticator
     /// Nil until the connection has authenticated.
     private(set) var caller: Caller?
-    /// The credentials of an AUTH are being checked. The commands behind it wait.
-    private(set) var isSigningIn = false
+    /// The credentials of an AUTH are being checked, or the node confirms its users. The next commands wait.
+    private(set) var isWaiting = false
+    /// The outcome of that confirmation, for the commands that waited for it.
+    private var confirmation: Result<Void, AccessRefusal>?
     private var hasTriedCertificate = false
 
     init(_ authenticator: Authenticator) { self.authenticator = authenticator }
@@ -57,6 +60,41 @@ struct RESPAccess {
             return .reply(RESPReply(error))
         }
     }
+
+    /// The caller, if it is a user. Only a user's rights can end.
+    var user: Caller? { caller?.user == nil ? nil : caller }
+
+    /// Checks a write by users that are up to date.
+    /// - Returns: the request, or the reply that refuses it; nil if ``beginConfirming(on:done:)`` must come first.
+    func recheck(_ request: RESPRequest) -> RESPRequest? {
+        guard let user else { return request }
+        switch request {
+        case .write, .openSession, .closeSession: break
+        default: return request
+        }
+        guard confirmation != nil || user.isConfirmed else { return nil }
+        do throws(AccessRefusal) {
+            try confirmation?.get()
+            _ = try Self.check(request, user)
+            return request
+        } catch {
+            return .reply(RESPReply(error))
+        }
+    }
+
+    /// Waits until the users are up to date, and calls `done` on the event loop.
+    mutating func beginConfirming(on loop: any EventLoop, done: @escaping @Sendable (AccessRefusal?) -> Void) {
+        isWaiting = true
+        caller?.whenConfirmed { refusal in loop.execute { done(refusal) } }
+    }
+
+    /// The outcome holds until ``forgetConfirmation()``, so that a pipeline waits once and not for each command.
+    mutating func endConfirming(_ refusal: AccessRefusal?) {
+        isWaiting = false
+        confirmation = refusal.map { .failure($0) } ?? .success(())
+    }
+
+    mutating func forgetConfirmation() { confirmation = nil }
 
     private mutating func identify(_ channel: any Channel) throws(AccessRefusal) -> Caller {
         if let caller { return caller }
@@ -100,7 +138,7 @@ struct RESPAccess {
         _ credentials: Credentials, on channel: any Channel,
         done: @escaping @Sendable (Result<Caller, AccessRefusal>) -> Void
     ) {
-        isSigningIn = true
+        isWaiting = true
         var credentials = credentials
         // HELLO always names a user, and libraries write `default` when they were given a secret only.
         if case .password("default", let secret) = credentials,
@@ -117,13 +155,31 @@ struct RESPAccess {
     /// Adopts the outcome. After a failure the connection stays whose it was, as in Redis.
     /// - Returns: what runs in the place of the AUTH or HELLO.
     mutating func endSignIn(_ result: Result<Caller, AccessRefusal>, _ hello: RESPHello?) -> RESPRequest {
-        isSigningIn = false
+        isWaiting = false
         switch result {
         case .success(let found):
             caller = found
             return hello.map { .hello($0) } ?? .reply(.ok)
         case .failure(let refusal):
             return .reply(refusal.reason == .unauthenticated ? Self.wrongPassword : RESPReply(refusal))
+        }
+    }
+}
+
+extension Caller {
+    /// Passes on what was read from a key if the caller may still read it. Any thread.
+    func release(
+        _ result: Result<[UInt8]?, RequestError>, of key: [UInt8], to answer: @escaping @Sendable (RESPOutcome) -> Void
+    ) {
+        guard case .success = result else { return answer(.read(result)) }
+        whenConfirmed { [self] refusal in
+            do throws(AccessRefusal) {
+                if let refusal { throw refusal }
+                try require(.read, .key(key))
+                answer(.read(result))
+            } catch {
+                answer(.refused(error))
+            }
         }
     }
 }

@@ -246,7 +246,7 @@ extension RESPConnection {
     private func startRequests(_ context: ChannelHandlerContext) -> Bool {
         now = MonotonicClock.now()
         access.tryCertificate(of: context.channel)
-        while stage == .open, !isDraining, !access.isSigningIn {
+        while stage == .open, !isDraining, !access.isWaiting {
             guard slots.last?.reply?.endsConnection != true else { return false }
             guard slots.count < RESPLimits.pipelinedRequestsMax, context.channel.isWritable,
                 requestBytesInFlight < RESPLimits.pipelinedBytesMax, replyBytesHeld < RESPLimits.heldReplyBytesMax
@@ -266,11 +266,22 @@ extension RESPConnection {
                 }
             }
             if stage == .open, let request = held {
-                guard start(request) else { return false }
+                guard let request = access.recheck(request) ?? confirmUsers(), start(request) else { return false }
                 held = nil
             }
         }
         return false
+    }
+
+    /// Makes the held request wait until the node's users are up to date. Returns nil, as there is nothing to start.
+    private func confirmUsers() -> RESPRequest? {
+        guard let handle else { return nil }
+        access.beginConfirming(on: handle.eventLoop) { refusal in
+            handle.value.access.endConfirming(refusal)
+            handle.value.proceed()
+            handle.value.access.forgetConfirmation()
+        }
+        return nil
     }
 
     /// False when the request has to wait for those in flight.
@@ -301,7 +312,9 @@ extension RESPConnection {
         case .get(let key):
             guard enter(.reading) else { return false }
             let ticket = track(newSlot(operations.get, bytes: key.count))
-            service.get(key: key, consistency: .linearizable) { ticket.post(.read($0)) }
+            service.get(key: key, consistency: .linearizable) { [user = access.user] result in
+                if let user { user.release(result, of: key) { ticket.post($0) } } else { ticket.post(.read(result)) }
+            }
         case .write(let write, let session):
             guard enter(.writing) else { return false }
             let ticket = track(
@@ -373,6 +386,7 @@ extension RESPConnection {
         case .read(.success(let value)):
             access.caller?.count(bytes: value?.count ?? 0)
             finish(sequence, with: value.map { .bulk($0) } ?? .null)
+        case .refused(let refusal): finish(sequence, with: RESPReply(refusal), .rejected)
         case .written(.failure(let failure)), .read(.failure(let failure)):
             let outcome = RequestOutcome(failure)
             let name = slot(sequence).operation.nameFailure(outcome, why: "\(failure)")

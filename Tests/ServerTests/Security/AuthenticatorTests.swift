@@ -32,14 +32,14 @@ final class FakeUsers: Sendable {
 
     func advance(seconds count: UInt64) { seconds.add(count, ordering: .relaxed) }
 
-    func authenticator(_ settings: AccessSettings = AccessSettings(mode: .require), audit: AuditLog? = nil)
-        -> Authenticator
-    {
+    func authenticator(
+        _ settings: AccessSettings = AccessSettings(mode: .require), audit: AuditLog? = nil, lease: UsersLease? = nil
+    ) -> Authenticator {
         let now: @Sendable () -> UInt64 = { self.seconds.load(ordering: .relaxed) }
         return Authenticator(
             settings, audit: audit, hasher: hasher,
             clock: AccessClock(now: { now() * 1_000_000_000 }, seconds: now, sleep: { _ in }),
-            table: { self.table.withLock { $0 } })
+            table: { self.table.withLock { $0 } }, lease: lease)
     }
 }
 

@@ -34,6 +34,7 @@ extension ClusterHost {
             waiting.append(proposal)
             bytes += proposal.payload.count
         }
+        if !waiting.isEmpty { noteRights() }
         // The proposals already parked are newer.
         parked.putInFront(waiting, for: group.id)
     }
@@ -65,6 +66,7 @@ extension ClusterHost {
 
     /// Keeps a proposal until it can go on its way.
     private func park(_ proposal: Proposal, for id: GroupID) {
+        noteRights()
         if hasRoom(for: proposal, besideCount: 0, bytes: 0) { parked.append(proposal, for: id) }
     }
 
@@ -184,7 +186,7 @@ extension ClusterHost {
             expire(proposal, hasLeader: hasLeader) || refuseIfUnsupported(proposal)
         }
         waiting = waiting.map { orOlderForm($0) }
-        guard let group, hasLeader else { return parked.putInFront(waiting, for: id) }
+        guard let group, hasLeader, mayRelease(&waiting) else { return parked.putInFront(waiting, for: id) }
         let released = passFence(waiting, of: id)
         guard !released.isEmpty else { return }
         group.proposals.append(contentsOf: released)

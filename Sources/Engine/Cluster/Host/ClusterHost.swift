@@ -83,6 +83,8 @@ public final class ClusterHost {
     var leaving = LeavingGroups()
     var delayed = DelayedCalls()
     var parked = ParkedProposals()
+    /// The version of the users when the oldest proposal was parked; nil until a user has made a request.
+    var parkedUnder: (rights: any UserRights, version: UInt64)?
     var forwarded: ForwardedProposals
     /// Groups whose entries found no room here.
     var refusedAppends: [GroupID: RefusedAppend] = [:]

@@ -22,6 +22,9 @@ package struct AccessRefusal: Error, Hashable, Sendable {
         .unauthenticated, "the credentials are wrong or no longer valid; check them, or ask an administrator")
     static let tooManyAttempts = AccessRefusal(
         .limited, "there are too many attempts to sign in; nothing was stored; try again in a few seconds")
+    static let usersUnconfirmed = AccessRefusal(
+        .unavailable,
+        "this node reaches no majority to confirm the permissions; nothing was stored; try again, or ask another node")
     package static let usersUnknown = AccessRefusal(
         .unavailable, "this node can't check credentials yet; nothing was stored; try again, or ask another node")
 }

@@ -30,6 +30,8 @@ package final class Authenticator: Sendable {
     package let clock: AccessClock
     /// The users as this node knows them now.
     package let table: @Sendable () -> AccessTable?
+    /// Says whether ``table`` is up to date; nil if it always is.
+    package let lease: UsersLease?
 
     private let isMember: @Sendable (String) -> Bool
     private let passwords: PasswordChecks
@@ -39,7 +41,7 @@ package final class Authenticator: Sendable {
     package init(
         _ settings: AccessSettings, connections: ConnectionGate = ConnectionGate(), audit: AuditLog? = nil,
         hasher: PasswordHasher = PasswordHasher(), clock: AccessClock = AccessClock(),
-        table: @escaping @Sendable () -> AccessTable? = { nil },
+        table: @escaping @Sendable () -> AccessTable? = { nil }, lease: UsersLease? = nil,
         isMember: @escaping @Sendable (String) -> Bool = { _ in false }
     ) {
         let limits = RequestLimits(settings, now: clock.now)
@@ -49,6 +51,7 @@ package final class Authenticator: Sendable {
         self.hasher = hasher
         self.clock = clock
         self.table = table
+        self.lease = lease
         self.isMember = isMember
         self.limits = limits
         passwords = PasswordChecks(hasher: hasher, now: clock.now)
