@@ -58,6 +58,52 @@ public final class ReplicatedAccess: AccessService {
     }
 }
 
+extension ReplicatedAccess: GuardedAccessService {
+    /// How often a change is judged while other entries of the controller keep coming first.
+    private static var judgementsMax: Int { 40 }
+    /// Nanoseconds between them, in which such an entry can commit.
+    private static var judgementPause: UInt64 { 20_000_000 }
+
+    package func change(
+        _ change: AccessChange, unless objection: @escaping @Sendable (AccessTable) -> AccessError?,
+        completion: @escaping @Sendable (Result<Void, AccessError>) -> Void
+    ) {
+        judge(change, objection, attempts: Self.judgementsMax, completion)
+    }
+
+    /// Catches up, judges the change, and proposes it on the condition that nothing comes in between.
+    private func judge(
+        _ change: AccessChange, _ objection: @escaping @Sendable (AccessTable) -> AccessError?, attempts: Int,
+        _ completion: @escaping @Sendable (Result<Void, AccessError>) -> Void
+    ) {
+        let command = ControllerCommand.access(change)
+        let finish: @Sendable (Result<UInt64, RequestError>) -> Void = { [self] result in
+            switch result {
+            case .success(let index): answer(onceApplied: index, completion)
+            case .failure(ConditionalCommand.overtaken) where attempts > 1:
+                let again: @Sendable () -> Void = { self.judge(change, objection, attempts: attempts - 1, completion) }
+                inbox.post(
+                    .request(
+                        refused: { completion(.failure(AccessError($0))) },
+                        body: { $0.after(Self.judgementPause, again) }), lane: .control)
+            // An older leader knows no conditions.
+            case .failure(.invalid(.corruptBatch, _)): self.change(change, completion: completion)
+            case .failure(let error): completion(.failure(AccessError(error)))
+            }
+        }
+        let read = ReadRequest { [self] result in
+            if case .failure(let error) = result { return completion(.failure(AccessError(error))) }
+            let seen = controller.snapshot
+            if let error = objection(seen.state.access) { return completion(.failure(error)) }
+            let payload = ConditionalCommand(command.encoded, behind: seen.point.index).encoded
+            inbox.post(
+                .propose(
+                    .controller, Proposal(payload: payload, requiredLevel: command.requiredLevel, completion: finish)))
+        }
+        inbox.post(.read(.controller, read))
+    }
+}
+
 extension AccessError {
     fileprivate init(_ error: RequestError) {
         switch error {

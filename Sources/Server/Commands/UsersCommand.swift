@@ -22,6 +22,8 @@ package struct UsersCommand: AsyncParsableCommand {
         var name: String?
         var roles, permissions: [String]?
         var seconds: UInt64?
+        /// Nil unless it is true, because older nodes refuse the field.
+        var force: Bool?
         /// A secret goes as text if it is UTF-8, because older nodes know no other form.
         var token, password: String?
         var tokenBase64, passwordBase64: String?
@@ -37,6 +39,8 @@ package struct UsersCommand: AsyncParsableCommand {
     }
 
     private static var passwordHelp: ArgumentHelp { "A file whose first line is the new password, or /dev/stdin." }
+
+    private static var forceHelp: ArgumentHelp { "Go on even if no administrator is left who can surely sign in." }
 
     private static func secret(in file: String) throws -> (text: String?, base64: String?) {
         do throws(ClientError) {
@@ -131,6 +135,8 @@ package struct UsersCommand: AsyncParsableCommand {
         var role: [String] = []
         @Flag(help: "Take all roles from the user.")
         var noRoles = false
+        @Flag(help: forceHelp)
+        var force = false
         @Option(help: passwordHelp)
         var newPasswordFile: String?
 
@@ -140,7 +146,7 @@ package struct UsersCommand: AsyncParsableCommand {
             guard roles != nil || newPasswordFile != nil else {
                 throw CommandError.usage("say what changes: give --role, --no-roles or --new-password-file")
             }
-            let body = try Body(roles: roles).withPassword(in: newPasswordFile, options)
+            let body = try Body(roles: roles, force: force ? true : nil).withPassword(in: newPasswordFile, options)
             _ = try await options.change("PATCH", "/users/" + checked(name), body)
             StandardOutput.write("changed user \(name)")
         }
@@ -152,9 +158,11 @@ package struct UsersCommand: AsyncParsableCommand {
         @OptionGroup var options: ClusterCommand.Options
         @Argument(help: "The user's name.")
         var name: String
+        @Flag(help: forceHelp)
+        var force = false
 
         func run() async throws {
-            _ = try await options.change("DELETE", "/users/" + checked(name))
+            _ = try await options.change("DELETE", "/users/" + checked(name), force ? Body(force: true) : nil)
             StandardOutput.write("removed user \(name)")
         }
     }
@@ -185,9 +193,12 @@ package struct UsersCommand: AsyncParsableCommand {
         var name: String
         @Argument(help: "The token's id, as `Server users list` shows it.")
         var id: String
+        @Flag(help: forceHelp)
+        var force = false
 
         func run() async throws {
-            _ = try await options.change("DELETE", "/users/\(checked(name))/tokens/\(checked(id))")
+            let path = try "/users/\(checked(name))/tokens/\(checked(id))"
+            _ = try await options.change("DELETE", path, force ? Body(force: true) : nil)
             StandardOutput.write("revoked token \(id) of \(name)")
         }
     }

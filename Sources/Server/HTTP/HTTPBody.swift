@@ -116,6 +116,13 @@ package struct HTTPBody {
         try text(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// Returns a field that is true or false; nil if it is absent.
+    func boolean(_ name: String) throws(HTTPProblem) -> Bool? {
+        guard let value = value(name) else { return nil }
+        guard case .bool(let isSet) = value else { throw wrong(name, value, expected: "true or false") }
+        return isSet
+    }
+
     /// Returns an array of strings; nil if it is absent.
     func words(_ name: String) throws(HTTPProblem) -> [String]? {
         guard let value = value(name) else { return nil }

@@ -9,7 +9,8 @@
 //   PUT     /roles/NAME              {"permissions"}
 //   DELETE  /users/NAME  /users/NAME/tokens/ID  /roles/NAME
 //
-// A secret that is not UTF-8 comes as "passwordBase64" or "tokenBase64".
+// A secret that is not UTF-8 comes as "passwordBase64" or "tokenBase64". A change of a user that would lock the
+// administrators out needs `force=true`, in the query or the body.
 //
 // All but the first two need `manage:users`, whose holder can give any role to anybody. Each change is audited. No
 // answer may show a hash, and no audit event a secret.
@@ -30,14 +31,14 @@ package struct UserRoutes: Sendable {
     /// Bytes of the only body that a stranger may send.
     static let bootstrapBodyBytesMax = 4096
 
-    let service: any AccessService
+    let service: any GuardedAccessService
     let authenticator: Authenticator
     /// Nil if authentication is off.
     let bootstrapToken: BootstrapToken?
     var pending: PendingRequests
 
     package init(
-        service: any AccessService, authenticator: Authenticator, bootstrapToken: BootstrapToken?,
+        service: any GuardedAccessService, authenticator: Authenticator, bootstrapToken: BootstrapToken?,
         pending: PendingRequests = .shared
     ) {
         self.service = service
@@ -108,18 +109,19 @@ package struct UserRoutes: Sendable {
     }
 
     private func changeUser(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        let body = try await HTTPBody(
-            of: request, context, known: ["password", "passwordBase64", "roles"],
+        let (body, isForced) = try await forcible(
+            request, context, known: ["password", "passwordBase64", "roles"],
             example: #"{"password":"...","roles":["monitor"]}"#)
         let roles = try body.words("roles")
         let password = try await password(in: body)
         guard roles != nil || password != nil else { throw HTTPProblem.badRequest("give 'password', 'roles' or both") }
-        return try await manage(.changeUser(name: part("name", context), password: password, roles: roles), context)
+        let change = AccessChange.changeUser(name: part("name", context), password: password, roles: roles)
+        return try await manage(change, context, isForced: isForced)
     }
 
     private func removeUser(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await HTTPBody.refuseInput(of: request, context)
-        return try await manage(.removeUser(name: part("name", context)), context)
+        let isForced = try await forcible(request, context).isForced
+        return try await manage(.removeUser(name: part("name", context)), context, isForced: isForced)
     }
 
     private func addToken(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -141,8 +143,9 @@ package struct UserRoutes: Sendable {
     }
 
     private func revokeToken(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
-        try await HTTPBody.refuseInput(of: request, context)
-        return try await manage(.revokeToken(user: part("name", context), id: part("id", context)), context)
+        let isForced = try await forcible(request, context).isForced
+        let change = AccessChange.revokeToken(user: part("name", context), id: part("id", context))
+        return try await manage(change, context, isForced: isForced)
     }
 
     private func setRole(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
@@ -170,6 +173,20 @@ package struct UserRoutes: Sendable {
         request.headers[.transferEncoding] == nil ? Int(request.headers[.contentLength] ?? "0") : nil
     }
 
+    /// Reads the optional body of a change that can be forced.
+    private func forcible(
+        _ request: Request, _ context: HTTPRequestContext, known: [String] = [], example: String = "no body"
+    ) async throws -> (body: HTTPBody, isForced: Bool) {
+        let text = request.uri.query ?? ""
+        guard ["", "force=true", "force=false"].contains(text) else {
+            throw HTTPProblem.badRequest("this request takes no query but force=true")
+        }
+        let body = try await HTTPBody(
+            of: request, context, known: known + ["force"], example: example, beside: QueryParameters(text),
+            isOptional: true)
+        return (body, try body.boolean("force") ?? (text == "force=true"))
+    }
+
     /// A part of the path. A broken one is empty, which is no valid name.
     private func part(_ name: String, _ context: HTTPRequestContext) -> String {
         context.parameters.get(name)?.removingPercentEncoding ?? ""
@@ -191,22 +208,25 @@ package struct UserRoutes: Sendable {
     }
 
     /// Checks the permission again: a caller could hold a body back until after its own removal.
-    private func manage(_ change: AccessChange, _ context: HTTPRequestContext) async throws -> Response {
+    private func manage(_ change: AccessChange, _ context: HTTPRequestContext, isForced: Bool = false) async throws
+        -> Response
+    {
         try await context.caller.confirm()
         try context.caller.require(.manage, .users)
-        let response = try await commit(change, by: context.caller)
+        let response = try await commit(change, by: context.caller, isForced: isForced)
         if change.mayEndRights { await authenticator.lease?.outlastOthers() }
         return response
     }
 
-    private func commit(_ change: AccessChange, by caller: Caller) async throws -> Response {
+    private func commit(_ change: AccessChange, by caller: Caller, isForced: Bool = false) async throws -> Response {
         do {
             // A malformed name stays out of the audit log: it may be a whole token in the place of its id.
             try change.validate()
             let (action, resource, detail) = change.auditFields
             try await caller.audited(action, resource, detail: detail) {
                 let outcome: Result<Result<Void, AccessError>, RequestError> = await pending.run(.write) { done in
-                    service.change(change) { done(.success($0)) }
+                    guard change.mayLockOut, !isForced else { return service.change(change) { done(.success($0)) } }
+                    service.change(change, unless: { lockout(in: $0, by: change, of: caller) }) { done(.success($0)) }
                 }
                 try outcome.get().get()
             }
@@ -214,6 +234,12 @@ package struct UserRoutes: Sendable {
             throw HTTPProblem(access: error)
         }
         return try answer(ChangeAnswer(success: true))
+    }
+
+    private func lockout(in table: AccessTable, by change: AccessChange, of caller: Caller) -> AccessError? {
+        var certified: String?
+        if case .user(let name, _, .certificate) = caller.identity { certified = name }
+        return table.lockout(by: change, nowSeconds: authenticator.clock.seconds(), certified: certified)
     }
 
     private func answer(_ document: some Encodable) throws -> Response {

@@ -72,7 +72,7 @@ package final class NodeRuntime: Sendable {
         package var topics: any TopicAdministration
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration
-        package var access: any AccessService
+        package var access: any GuardedAccessService
         package var status: NodeStatusReader
         var statuses: StatusTable
         var topicTable: TopicTable

@@ -31,7 +31,7 @@ package final class ServiceGate: Sendable {
     package var current: NodeRuntime.Services? { services.withLock { $0 } }
 
     /// Avoids copying all of `Services`, because a secured node reads this on every request.
-    package var access: (any AccessService)? { services.withLock { $0?.access } }
+    package var access: (any GuardedAccessService)? { services.withLock { $0?.access } }
 
     package var notYet: RequestError {
         .unavailable(directory.cluster == nil ? directory.formingSentence : "the node is starting")

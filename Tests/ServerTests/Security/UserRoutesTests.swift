@@ -14,7 +14,7 @@ import Testing
 @testable import ServerConfig
 
 @Suite(.exclusive) struct UserRoutesTests {
-    private final class Users: AccessService {
+    private final class Users: GuardedAccessService {
         private let table = Mutex(AccessTable())
 
         func accessTable() -> AccessTable? { table.withLock { $0 } }
@@ -26,6 +26,14 @@ import Testing
             } catch {
                 completion(.failure(error))
             }
+        }
+
+        func change(
+            _ change: AccessChange, unless objection: @escaping @Sendable (AccessTable) -> AccessError?,
+            completion: @escaping @Sendable (Result<Void, AccessError>) -> Void
+        ) {
+            if let error = objection(table.withLock { $0 }) { return completion(.failure(error)) }
+            self.change(change, completion: completion)
         }
     }
 
@@ -115,5 +123,18 @@ import Testing
         try await ask("POST /users/ada/tokens", as: bearer, 403)
         try await ask("DELETE /users/b@c/tokens/\(made.id)", "", 200)
         try await ask("GET /whoami", as: bearer, 401)
+
+        // The other administrator has no credentials, and then a token that expires.
+        try await ask("PATCH /users/b@c", #"{"roles":["admin"]}"#, 200)
+        #expect(try await ask("DELETE /users/ada", "", 409).contains("--force"))
+        try await ask("POST /users/b@c/tokens", #"{"seconds":5}"#, 200)
+        #expect(try await ask("PATCH /users/ada", #"{"roles":[]}"#, 409).contains("after 5 s"))
+        let lasting = try JSONDecoder().decode(
+            TokenDocument.self, from: Data(await ask("POST /users/b@c/tokens", "{}", 200).utf8))
+        let (other, revocation) = ("Bearer \(lasting.token ?? "")", "DELETE /users/b@c/tokens/\(lasting.id)")
+        try await ask("DELETE /users/ada", "", 200)
+        try await ask(revocation, as: other, 409)
+        try await ask(revocation + "?force=yes", as: other, 400)
+        try await ask(revocation + "?force=true", as: other, 200)
     }
 }

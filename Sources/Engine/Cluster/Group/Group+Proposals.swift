@@ -31,7 +31,7 @@ extension Group {
             follow(followers)
             return []
         }
-        let entries = joined(admitted)
+        let entries = joined(id == .controller ? admitted.map(\.unconditional) : admitted)
         let proposed = entries.map {
             ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + $0.payload.count))
         }
@@ -63,7 +63,7 @@ extension Group {
         var admitted: [Proposal]?
         for (position, proposal) in proposals.enumerated() {
             let isCommand = proposal.frameKind == nil
-            let admission = isCommand ? machine.admit(proposal.payload, at: place) : .propose
+            let admission = isCommand ? admission(of: proposal.payload, at: place) : .propose
             if case .propose = admission {
                 place.index += 1
                 if isCommand { place.baseOffset += UInt64(machine.recordCount(of: proposal.payload)) }
@@ -84,6 +84,12 @@ extension Group {
             }
         }
         return (admitted ?? proposals, followers)
+    }
+
+    private func admission(of payload: [UInt8], at place: LogPlace) -> Admission {
+        guard let conditional = ConditionalCommand(payload, for: id) else { return machine.admit(payload, at: place) }
+        guard conditional.previous == place.index - 1 else { return .answer(.failure(ConditionalCommand.overtaken)) }
+        return machine.admit(conditional.command, at: place)
     }
 
     /// Refuses a proposal as soon as this leadership is confirmed.
@@ -115,8 +121,10 @@ extension Group {
             problem = .invalid(
                 .valueTooLong,
                 "the command has \(proposal.payload.count) bytes; at most \(Self.commandBytesMax) are allowed")
+        } else if proposal.isChecked || proposal.frameKind != nil {
+            problem = nil
         } else {
-            problem = proposal.isChecked || proposal.frameKind != nil ? nil : machine.validate(proposal.payload)
+            problem = machine.validate(ConditionalCommand(proposal.payload, for: id)?.command ?? proposal.payload)
         }
         if let problem { proposal.answer(.failure(problem)) }
         return problem != nil

@@ -103,6 +103,15 @@ public struct Proposal: Sendable {
         return proposal
     }
 
+    /// A proposal for the controller as it enters the log: without its ``ConditionalCommand``'s condition.
+    var unconditional: Proposal {
+        guard let conditional = ConditionalCommand(payload, for: .controller) else { return self }
+        var proposal = self
+        proposal.payload = conditional.command
+        proposal.countedPayload = countedPayload ?? payload.count
+        return proposal
+    }
+
     /// The proposal with its deadlines.
     func accepted(at now: UInt64, timeout: UInt64) -> Proposal {
         var proposal = self
