@@ -196,6 +196,10 @@ public final class ReplicatedBroker: BrokerService {
             }
             if !isTaken { completion(.failure(.tooManyReads)) }
         }
+        if waitMilliseconds > 0, offset == local.highWatermark, statuses.leader(of: local.group) == nil {
+            // A follower that is cut off would let its reader wait for records that only other replicas get.
+            return completion(.failure(.unavailable("the replica on \(member.name) has no leader; ask another")))
+        }
         if waitMilliseconds > 0, offset == local.highWatermark,
             local.wait(past: offset, deadline: clock() + UInt64(waitMilliseconds) * 1_000_000, read)
         {
