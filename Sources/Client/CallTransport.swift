@@ -23,6 +23,7 @@ final class CallTransport: ClientTransport {
 
     private let make: @Sendable () throws -> Connection
     private let handshakes: HandshakeWatch?
+    private let greetings: GreetingWatch
     private let first: Connection
     private let state: Mutex<State>
     /// Connections that `connect()` is to run.
@@ -31,8 +32,12 @@ final class CallTransport: ClientTransport {
 
     /// - Parameters:
     ///   - handshakes: knows why there is no connection; nil without TLS.
+    ///   - greetings: knows whether the server is silent.
     ///   - make: makes a connection, which does nothing yet.
-    init(handshakes: HandshakeWatch? = nil, _ make: @escaping @Sendable () throws -> Connection) throws {
+    init(
+        handshakes: HandshakeWatch?, greetings: GreetingWatch, _ make: @escaping @Sendable () throws -> Connection
+    ) throws {
+        self.greetings = greetings
         self.make = make
         self.handshakes = handshakes
         first = try make()
@@ -66,6 +71,10 @@ final class CallTransport: ClientTransport {
         descriptor: MethodDescriptor, options: CallOptions,
         _ closure: (RPCStream<Inbound, Outbound>, ClientContext) async throws -> Value
     ) async throws -> Value {
+        // A slow refusal of the TLS handshake looks like silence, and is reported below.
+        if greetings.isSilent, handshakes?.refusal == nil {
+            throw RPCError(code: .unavailable, message: "the server does not answer")
+        }
         let (place, connection) = try enter()
         defer { state.withLock { $0.calls[place] -= 1 } }
         guard let handshakes else {

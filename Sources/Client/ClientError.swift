@@ -6,9 +6,11 @@ internal import StrataProtocol
 public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kinds of failure.
     public enum Code: Hashable, Sendable {
-        /// No server served the request in time. Nothing was written, unless the request is an idempotent one.
+        /// No server served the request in time. Nothing was written.
         case unavailable
         /// The request may have been carried out. The client retries such a request only if that is safe.
+        ///
+        /// Once an attempt of a write is in doubt, the write fails with this code, whatever ends it.
         case unknown
         /// The request is wrong and would fail again.
         case invalid
@@ -46,11 +48,18 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     ///
     /// With `corruptBatch` it is the offset after the bad batch; with `offsetOutOfRange`, the nearest readable offset.
     public var nextOffset: UInt64?
+    /// The broker refused the request for its size.
+    var isTooLarge = false
 
     /// Creates an error, for example to test a program's error handling.
     public init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description
+    }
+
+    /// This failure, for a write that an earlier attempt may have carried out.
+    var afterDoubt: ClientError {
+        code == .unknown ? self : ClientError(.unknown, "\(self); an earlier attempt may have been carried out")
     }
 
     /// Converts the broker's error code. Returns nil for success.
@@ -66,7 +75,10 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
             self.init(.sessionExpired, message)
         case .errorDuplicateSequenceNumber: self.init(.unknown, message)
         case .errorStorage: self.init(.storage, message)
-        case .errorCorruptMessage, .errorMessageTooLarge, .errorInvalidTopic, .errorInvalidPartitions,
+        case .errorMessageTooLarge:
+            self.init(.invalid, message)
+            isTooLarge = true
+        case .errorCorruptMessage, .errorInvalidTopic, .errorInvalidPartitions,
             .errorInvalidReplicationFactor, .errorInvalidConfig, .errorInvalidRecord, .errorPolicyViolation:
             self.init(.invalid, message)
         case .UNRECOGNIZED(let number):

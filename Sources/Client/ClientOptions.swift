@@ -11,7 +11,7 @@ public struct ClientOptions: Hashable, Sendable {
     /// How long a server may take to answer a ping before its connection is closed and its calls fail.
     ///
     /// The client pings after two seconds of silence. A larger value helps a client on an overloaded machine, but
-    /// delays failover when a server disappears.
+    /// delays failover when a server disappears. On a new connection, the server has 700 ms more for its first answer.
     public var pingTimeout: Duration = .seconds(1)
     /// How long connecting to a server may take, in real time.
     var connectTimeout: Duration = .milliseconds(700)

@@ -1,6 +1,6 @@
 // One gRPC client per server address, opened when first needed and kept until the client closes. A server that is down
 // or cut off is tried again within about a second, however long the outage has lasted. Meanwhile, calls to it fail and
-// can go to another server.
+// can go to another server. A server's name is followed to new IP addresses.
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import NIOCore
@@ -40,15 +40,17 @@ final class ConnectionPool: Sendable {
     }
 
     private let options: ClientOptions
+    private let names: HostNames
     private let state = Mutex(State())
 
-    init(_ options: ClientOptions) {
+    init(_ options: ClientOptions, names: HostNames) {
+        self.names = names
         self.options = options
     }
 
     func connection(to address: String) throws(ClientError) -> Connection {
         let (host, port) = try ConnectionPool.parse(address)
-        let options = options
+        let (options, names) = (options, names)
         let result: Result<Connection, ClientError> = state.withLock { state in
             if state.isClosed { return .failure(ClientError(.closed, "the client is closed")) }
             if let entry = state.entries[address] { return .success(entry.client) }
@@ -56,8 +58,9 @@ final class ConnectionPool: Sendable {
                 // Servers name further addresses, so the check of the endpoints is not enough.
                 try options.credentials?.checkSending(to: host, isEncrypted: options.tls != nil)
                 let handshakes = options.tls.map { HandshakeWatch($0, address: address) }
-                let transport = try CallTransport(handshakes: handshakes) {
-                    try ConnectionPool.transport(host, port, options, handshakes)
+                let greetings = GreetingWatch(options)
+                let transport = try CallTransport(handshakes: handshakes, greetings: greetings) {
+                    try ConnectionPool.transport(host, port, options, names, handshakes, greetings)
                 }
                 let interceptors = options.credentials.map {
                     [AuthorizationInterceptor(authorization: $0.authorization(passwordBytes: options.passwordBytes))]
@@ -107,7 +110,8 @@ final class ConnectionPool: Sendable {
     }
 
     private static func transport(
-        _ host: String, _ port: Int, _ options: ClientOptions, _ handshakes: HandshakeWatch?
+        _ host: String, _ port: Int, _ options: ClientOptions, _ names: HostNames, _ handshakes: HandshakeWatch?,
+        _ greetings: GreetingWatch
     ) throws -> HTTP2ClientTransport.Posix {
         var config = HTTP2ClientTransport.Posix.Config.defaults
         // Coalescing waits 100 µs in each direction for more to send; batches come in one message already.
@@ -120,8 +124,11 @@ final class ConnectionPool: Sendable {
         config.connection.keepalive = .init(time: pingAfter, timeout: options.pingTimeout, allowWithoutCalls: true)
         let liveness = SocketLiveness(
             connectTimeout: TimeAmount(options.connectTimeout), unacknowledgedMax: .seconds(2))
+        let named = NamedServer(host: host, port: port, names: names)
         config.channelDebuggingCallbacks.onCreateTCPConnection = { channel in
+            named.noteDial()
             do {
+                try greetings.watch(channel)
                 try handshakes?.secure(channel, host: host)
             } catch {
                 return channel.eventLoop.makeFailedFuture(error)
@@ -129,8 +136,11 @@ final class ConnectionPool: Sendable {
             return liveness.applyBeforeConnecting(channel)
         }
         let isLiteral = host.allSatisfy { $0.isNumber || $0 == "." }
-        let target: any ResolvableTarget = isLiteral ? .ipv4(address: host, port: port) : .dns(host: host, port: port)
+        let target: any ResolvableTarget = isLiteral ? .ipv4(address: host, port: port) : named
+        var resolvers = NameResolverRegistry.defaults
+        resolvers.registerFactory(NamedServer.Resolvers())
         return try HTTP2ClientTransport.Posix(
-            target: target, transportSecurity: handshakes == nil ? .plaintext : .customSecure, config: config)
+            target: target, transportSecurity: handshakes == nil ? .plaintext : .customSecure, config: config,
+            resolverRegistry: resolvers)
     }
 }

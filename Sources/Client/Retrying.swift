@@ -7,10 +7,21 @@ internal import Synchronization
 /// the 6.3.1 compiler.
 enum Attempt<Value: Sendable>: Sendable {
     case done(Value)
-    /// A retry is safe: the request was not carried out, or is idempotent. `leader` is the response's leader hint.
+    /// A retry is safe. The error is `unknown` if the attempt may have been carried out, and `leader` is the response's
+    /// leader hint.
     case retry(ClientError, leader: String?)
     /// The failure is final.
     case failed(ClientError)
+}
+
+/// What a request does, which decides how it fails after an attempt in doubt.
+enum RequestEffect {
+    /// It changes nothing that the caller cares about, so it is never `unknown`.
+    case none
+    /// Every failure becomes `unknown`.
+    case write
+    /// The same, except for `invalid`: a session gives every attempt the answer of the first.
+    case sessionWrite
 }
 
 /// Whether a request may have been sent. Set once the call has a stream on a live connection.
@@ -47,31 +58,41 @@ extension StrataClient {
     ///   - first: where to begin; nil takes the endpoints in turn.
     ///   - deadline: limits all attempts and pauses together.
     ///   - isRepeatable: an attempt whose answer is late may be sent to another server.
+    ///   - effect: decides the error after an attempt that may have been carried out.
     func retrying<Value: Sendable>(
-        first: String?, until deadline: ClientClock.Instant, isRepeatable: Bool = true,
+        first: String?, until deadline: ClientClock.Instant, isRepeatable: Bool = true, effect: RequestEffect = .none,
         _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
     ) async throws(ClientError) -> Value {
-        var address = first ?? anyEndpoint()
+        var address = first ?? servers.next()
         var refusing: Set<String> = []
+        var isInDoubt = false
+        func last(_ error: ClientError) -> ClientError {
+            isInDoubt && !(effect == .sessionWrite && error.code == .invalid) ? error.afterDoubt : error
+        }
         while true {
-            let failure: ClientError
+            var failure: ClientError
             let timeout = attemptTime(until: deadline, isRepeatable: isRepeatable)
+            let begun = clock.now
             switch await clock.call(within: timeout, streamOptions, { [address] in await attempt(address, $0) }) {
             case .done(let value): return value
             case .failed(let error):
+                if error.code == .unknown { servers.avoid(address, afterAttemptSince: begun) }
                 // One node with a bad certificate must not fail a request that another node can serve.
                 guard error.code == .tlsRefused, refusing.insert(address).inserted,
                     let other = endpoints.first(where: { !refusing.contains($0) })
-                else { throw error }
+                else { throw last(error) }
                 failure = error
                 address = other
             case .retry(let error, let leader):
                 failure = error
-                address = leader ?? anyEndpoint()
+                if error.code == .unknown, effect == .none { failure.code = .unavailable }
+                if failure.code == .unknown { isInDoubt = true }
+                if leader == nil, !Task.isCancelled { servers.avoid(address, afterAttemptSince: begun) }
+                address = leader ?? servers.next()
             }
             // An attempt with hardly any time left would turn `unavailable` into `unknown`.
             let shortest = options.retryPause + min(options.requestTimeout / 4, Self.attemptMin)
-            guard clock.now + shortest < deadline, !Task.isCancelled else { throw failure }
+            guard clock.now + shortest < deadline, !Task.isCancelled else { throw last(failure) }
             // A cancelled sleep ends the wait early; the next round then gives up.
             try? await clock.sleep(for: options.retryPause)
         }
@@ -88,9 +109,8 @@ extension StrataClient {
             return error.code == .unavailable ? .retry(error, leader: nil) : .failed(error)
         }
         guard let error = error as? RPCError else {
-            return wasSent && !isIdempotent
-                ? .failed(ClientError(.unknown, "\(address): \(error)"))
-                : .retry(ClientError(.unavailable, "\(address): \(error)"), leader: nil)
+            let failure = ClientError(wasSent ? .unknown : .unavailable, "\(address): \(error)")
+            return wasSent && !isIdempotent ? .failed(failure) : .retry(failure, leader: nil)
         }
         if let refusal = ClientError.refusal(error) { return .failed(refusal) }
         if let decided = decided(error, from: address, isIdempotent: isIdempotent) as Attempt<Value>? { return decided }
@@ -104,7 +124,7 @@ extension StrataClient {
             return .failed(ClientError(.invalid, text))
         }
         if !wasSent || isIdempotent {
-            return .retry(ClientError(.unavailable, text), leader: nil)
+            return .retry(ClientError(wasSent ? .unknown : .unavailable, text), leader: nil)
         }
         return .failed(ClientError(.unknown, "\(text); the request may have been carried out"))
     }

@@ -143,7 +143,7 @@ extension StrataClient {
         let unsent = request
         let deadline = newDeadline
         let first = try await leader(topic, partition, until: deadline)
-        return try await retrying(first: first, until: deadline, isRepeatable: isIdempotent) {
+        return try await retrying(first: first, until: deadline, isRepeatable: isIdempotent, effect: .write) {
             (address, options) async -> Attempt<BatchReceipt> in
             // The server gives up when this attempt does.
             var message = unsent
@@ -154,6 +154,7 @@ extension StrataClient {
                 response = try await self.pool.connection(to: address).once(
                     message, Strata_V1_LogBroker.Method.Produce.descriptor, options: options, sent: sent)
             } catch {
+                self.routing.learn(topic, partition, nil)
                 return self.judge(error, from: address, wasSent: sent.isSet, isIdempotent: isIdempotent)
             }
             guard let error = ClientError(response.error, response.errorMessage) else {

@@ -1,6 +1,7 @@
 // Topics: making them, listing them, finding who leads their partitions.
 internal import GRPCCore
 internal import StrataProtocol
+internal import Synchronization
 
 /// A partition as a server described it.
 public struct PartitionInfo: Hashable, Sendable {
@@ -68,7 +69,7 @@ extension StrataClient {
         request.settings = settings
         request.ifNotExists = !failIfExists
         let message = request
-        try await retrying(first: nil, until: newDeadline, isRepeatable: !failIfExists) {
+        try await retrying(first: nil, until: newDeadline, isRepeatable: !failIfExists, effect: .write) {
             (address, options) async -> Attempt<Void> in
             let sent = SentFlag()
             let response: Strata_V1_CreateTopicResponse
@@ -100,7 +101,11 @@ extension StrataClient {
     /// It waits for elections in progress. When the request's time is nearly up, it returns without those leaders, and
     /// their partitions have no ``PartitionInfo/offsets``.
     public func describeTopics(_ names: [String] = []) async throws(ClientError) -> [TopicInfo] {
-        let deadline = newDeadline
+        try await describeTopics(names, until: newDeadline)
+    }
+
+    func describeTopics(_ names: [String], until deadline: ClientClock.Instant) async throws(ClientError) -> [TopicInfo]
+    {
         var described = try await topics(names, until: deadline)
         while true {
             let leaders = Set(described.flatMap(\.partitions).filter { !$0.isFromLeader }.compactMap(\.leader))
@@ -137,8 +142,39 @@ extension StrataClient {
         }
     }
 
+    /// Whose description of the topics will do. A node that is cut off or behind may lack the newest partitions.
+    enum TopicSource {
+        case anyNode
+        /// The controller's leader.
+        case controller
+        /// The same, or else the node that knows most partitions. A partition can work while the controller can't.
+        case controllerIfPossible
+    }
+
+    /// Returns a topic, or nil if there is none.
+    func topic(
+        _ name: String, from source: TopicSource, until deadline: ClientClock.Instant
+    ) async throws(ClientError) -> TopicInfo? {
+        let best = Mutex<TopicInfo?>(nil)
+        do throws(ClientError) {
+            return try await topics([name], isCurrent: source != .anyNode, until: deadline) { seen in
+                guard let topic = seen.first(where: { $0.name == name }) else { return }
+                best.withLock { if topic.partitions.count >= $0?.partitions.count ?? 0 { $0 = topic } }
+            }.first { $0.name == name }
+        } catch {
+            guard source == .controllerIfPossible, error.code == .unavailable, let topic = best.withLock({ $0 }) else {
+                throw error
+            }
+            return topic
+        }
+    }
+
+    /// - Parameters:
+    ///   - isCurrent: only the answer of the controller's leader counts.
+    ///   - onOther: receives the answers that don't count.
     private func topics(
-        _ names: [String], first: String? = nil, until deadline: ClientClock.Instant
+        _ names: [String], first: String? = nil, isCurrent: Bool = false, until deadline: ClientClock.Instant,
+        onOther: @escaping @Sendable ([TopicInfo]) -> Void = { _ in }
     ) async throws(ClientError) -> [TopicInfo] {
         var request = Strata_V1_FetchMetadataRequest()
         request.topics = names
@@ -146,8 +182,14 @@ extension StrataClient {
         let topics = try await retrying(first: first, until: deadline) {
             (address, options) async -> Attempt<[TopicInfo]> in
             do {
+                let begun = self.clock.now
                 let response = try await self.broker(address).fetchMetadata(message, options: options)
-                return .done(response.topics.map { Self.info($0, from: address) })
+                self.learnMembers(from: response, of: address, askedAt: begun)
+                let topics = response.topics.map { Self.info($0, from: address) }
+                guard isCurrent, let retry: Attempt<[TopicInfo]> = Self.askController(after: response, of: address)
+                else { return .done(topics) }
+                onOther(topics)
+                return retry
             } catch {
                 return self.judge(error, from: address, wasSent: true, isIdempotent: true)
             }
@@ -156,6 +198,31 @@ extension StrataClient {
             for partition in topic.partitions { routing.learn(topic.name, partition.partition, partition.leader) }
         }
         return topics
+    }
+
+    /// Remembers the members that may stand in for the endpoints, and passes over a node that seems to be cut off.
+    private func learnMembers(
+        from response: Strata_V1_FetchMetadataResponse, of asked: String, askedAt begun: ClientClock.Instant
+    ) {
+        guard !response.nodes.isEmpty else { return }
+        servers.learn(
+            members: response.nodes.map { Self.address(of: $0, from: asked) }.filter { address in
+                guard let host = try? ConnectionPool.parse(address).host else { return false }
+                guard let credentials = options.credentials else { return true }
+                return (try? credentials.checkSending(to: host, isEncrypted: options.tls != nil)) != nil
+            })
+        if !response.hasController { servers.avoid(asked, afterAttemptSince: begun) }
+    }
+
+    /// The retry that leads to the controller's leader; nil if the response is that leader's, or an only node's.
+    private static func askController<Value>(
+        after response: Strata_V1_FetchMetadataResponse, of asked: String
+    ) -> Attempt<Value>? {
+        guard response.nodes.count > 1 else { return nil }
+        let controller = response.hasController ? address(of: response.controller, from: asked) : nil
+        guard controller != asked else { return nil }
+        let text = "\(asked) may not know all partitions, and the controller's leader could not be asked"
+        return .retry(ClientError(.unavailable, text), leader: controller)
     }
 
     /// A topic as the server at `asked` described it.
@@ -199,9 +266,11 @@ extension StrataClient {
             return routing.leader(topic, partition)
         }
         defer { routing.endLookup(of: topic) }
-        guard let info = try await topics([topic], until: deadline).first(where: { $0.name == topic }) else {
-            throw ClientError(.unknownTopic, "there is no topic '\(topic)'; create it first")
+        var info = try await self.topic(topic, from: .anyNode, until: deadline)
+        if let seen = info, partition >= seen.partitions.count {
+            info = try await self.topic(topic, from: .controller, until: deadline)
         }
+        guard let info else { throw ClientError(.unknownTopic, "there is no topic '\(topic)'; create it first") }
         guard let found = info.partitions.first(where: { $0.partition == partition }) else {
             throw ClientError(.unknownTopic, "topic '\(topic)' has no partition \(partition)")
         }
@@ -225,7 +294,8 @@ extension StrataClient {
             }
             let partitions = response.topics.first { $0.name == topic }?.partitions
             guard let found = partitions?.first(where: { $0.partition == partition }) else {
-                return .failed(ClientError(.unknownTopic, "there is no partition \(partition) of a topic '\(topic)'"))
+                let text = "there is no partition \(partition) of a topic '\(topic)'"
+                return Self.askController(after: response, of: address) ?? .failed(ClientError(.unknownTopic, text))
             }
             guard found.hasLeader else {
                 return .retry(ClientError(.unavailable, "\(topic)-\(partition) has no leader now"), leader: nil)

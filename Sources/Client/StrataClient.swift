@@ -4,7 +4,6 @@
 internal import GRPCCore
 internal import GRPCNIOTransportHTTP2
 internal import StrataProtocol
-internal import Synchronization
 
 /// A client of one cluster. Create one and share it; close it at the end.
 ///
@@ -27,7 +26,7 @@ public final class StrataClient: Sendable {
     let coordinators = PartitionRouting()
     let commits: CommitQueue
     let sessions: WriteSessions
-    private let next = Atomic<Int>(0)
+    let servers: ServerChoice
 
     /// Creates a client, which connects on first use.
     /// - Throws: ``ClientError/Code/invalid`` if `endpoints` is empty or has a malformed address, or if credentials
@@ -37,7 +36,9 @@ public final class StrataClient: Sendable {
     }
 
     /// Creates a client whose deadlines, pauses, lingers and heartbeats follow `clock`.
-    package init(endpoints: [String], options: ClientOptions, clock: some Clock<Duration>) throws(ClientError) {
+    package init(
+        endpoints: [String], options: ClientOptions, clock: some Clock<Duration>, names: HostNames = .shared
+    ) throws(ClientError) {
         guard !endpoints.isEmpty else {
             throw ClientError(.invalid, "a client needs the address of at least one server")
         }
@@ -50,7 +51,8 @@ public final class StrataClient: Sendable {
         self.clock = ClientClock(clock)
         commits = CommitQueue(clock: self.clock)
         sessions = WriteSessions(clock: self.clock)
-        pool = ConnectionPool(options)
+        servers = ServerChoice(endpoints: endpoints, clock: self.clock)
+        pool = ConnectionPool(options, names: names)
     }
 
     /// Closes the client's sessions and then all connections, waiting at most one second for each step. Requests that
@@ -58,12 +60,6 @@ public final class StrataClient: Sendable {
     public func close() async {
         await closeSessions()
         await pool.close()
-    }
-
-    /// The endpoints in turn.
-    func anyEndpoint() -> String {
-        let number = next.add(1, ordering: .relaxed).oldValue
-        return endpoints[Int(UInt(bitPattern: number) % UInt(endpoints.count))]
     }
 
     func broker(_ address: String) throws(ClientError) -> Strata_V1_LogBroker.Client<CallTransport> {

@@ -23,8 +23,8 @@ extension StrataClient {
     public func deleteTopic(_ name: String) async throws(ClientError) {
         var request = Strata_V1_DeleteTopicRequest()
         request.name = name
-        let _: Strata_V1_DeleteTopicResponse = try await administerOnce(
-            request, Strata_V1_Admin.Method.DeleteTopic.descriptor)
+        let _: Strata_V1_DeleteTopicResponse = try await administer(
+            request, Method.DeleteTopic.descriptor, isRepeatable: false)
     }
 
     /// Raises a topic's number of partitions to `count`. Keys may land in other partitions from then on.
@@ -32,8 +32,8 @@ extension StrataClient {
         var request = Strata_V1_AddPartitionsRequest()
         request.name = topic
         request.count = count
-        let _: Strata_V1_AddPartitionsResponse = try await administerOnce(
-            request, Strata_V1_Admin.Method.AddPartitions.descriptor)
+        let _: Strata_V1_AddPartitionsResponse = try await administer(
+            request, Method.AddPartitions.descriptor, isRepeatable: false)
     }
 
     /// Changes settings of a topic, and its replication factor.
@@ -46,10 +46,7 @@ extension StrataClient {
         request.name = name
         request.settings = settings
         request.replicationFactor = replicationFactor ?? 0
-        let message = request
-        let _: Strata_V1_ChangeTopicResponse = try await administer {
-            try await $0.changeTopic(message, options: $1)
-        }
+        let _: Strata_V1_ChangeTopicResponse = try await administer(request, Method.ChangeTopic.descriptor)
     }
 
     /// Removes a partition's records below `offset`, on all replicas. The partition's end offset removes all records.
@@ -63,10 +60,7 @@ extension StrataClient {
         request.topic = topic
         request.partition = partition
         request.beforeOffset = offset
-        let message = request
-        let response: Strata_V1_DeleteRecordsResponse = try await administer {
-            try await $0.deleteRecords(message, options: $1)
-        }
+        let response: Strata_V1_DeleteRecordsResponse = try await administer(request, Method.DeleteRecords.descriptor)
         return response.logStartOffset
     }
 
@@ -80,12 +74,9 @@ extension StrataClient {
         request.topic = topic
         request.partition = partition
         request.nodes = members
-        let message = request
-        let _: Strata_V1_PlacePartitionResponse = try await administer {
-            isDryRun
-                ? try await $0.checkPlacement(message, options: $1)
-                : try await $0.placePartition(message, options: $1)
-        }
+        let _: Strata_V1_PlacePartitionResponse = try await administer(
+            request, isDryRun ? Method.CheckPlacement.descriptor : Method.PlacePartition.descriptor,
+            effect: isDryRun ? .none : .write)
     }
 
     /// Spreads all replicas evenly over the members; they move in the background.
@@ -93,43 +84,28 @@ extension StrataClient {
     public func balanceReplicas(isDryRun: Bool) async throws(ClientError) -> [ReplicaMove] {
         var request = Strata_V1_BalanceReplicasRequest()
         request.dryRun = isDryRun
-        let message = request
-        let response: Strata_V1_BalanceReplicasResponse = try await administer {
-            try await $0.balanceReplicas(message, options: $1)
-        }
+        let response: Strata_V1_BalanceReplicasResponse = try await administer(
+            request, Method.BalanceReplicas.descriptor, effect: isDryRun ? .none : .write)
         return response.moves.map {
             ReplicaMove(topic: $0.topic, partition: $0.partition, before: $0.before, after: $0.after)
         }
     }
 
-    private typealias Admin = Strata_V1_Admin.Client<CallTransport>
+    private typealias Method = Strata_V1_Admin.Method
 
-    /// Asks one member after another, until the request may have been carried out.
-    private func administerOnce<Request: Message, Response: Message>(
-        _ request: Request, _ method: MethodDescriptor
+    /// Asks one member after another.
+    /// - Parameter isRepeatable: goes on after an attempt that may have been carried out.
+    private func administer<Request: Message, Response: Message>(
+        _ request: Request, _ method: MethodDescriptor, isRepeatable: Bool = true, effect: RequestEffect = .write
     ) async throws(ClientError) -> Response {
-        try await retrying(first: nil, until: newDeadline, isRepeatable: false) {
+        try await retrying(first: nil, until: newDeadline, isRepeatable: isRepeatable, effect: effect) {
             (address, options) async -> Attempt<Response> in
             let sent = SentFlag()
             do {
                 let connection = try self.pool.connection(to: address)
                 return .done(try await connection.once(request, method, options: options, sent: sent))
             } catch {
-                return self.judge(error, from: address, wasSent: sent.isSet, isIdempotent: false)
-            }
-        }
-    }
-
-    /// Asks one member after another. The call must be safe to repeat.
-    private func administer<Response: Sendable>(
-        _ call: @escaping @Sendable (Admin, CallOptions) async throws -> Response
-    ) async throws(ClientError) -> Response {
-        try await retrying(first: nil, until: newDeadline) {
-            (address, options) async -> Attempt<Response> in
-            do {
-                return .done(try await call(Admin(wrapping: try self.pool.connection(to: address)), options))
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
+                return self.judge(error, from: address, wasSent: sent.isSet, isIdempotent: isRepeatable)
             }
         }
     }

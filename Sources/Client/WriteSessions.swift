@@ -192,21 +192,19 @@ extension StrataClient {
     ) async throws(ClientError) -> Value {
         let deadline = newDeadline
         guard options.usesSessions, !isIdempotent else {
-            return try await send(isIdempotent: isIdempotent, session: nil, until: deadline, AttemptCount(), attempt)
+            return try await send(isIdempotent: isIdempotent, session: nil, until: deadline, attempt)
         }
         var reopened = false
         while true {
             let lease = try await lease(until: deadline)
-            let attempts = AttemptCount()
             defer { sessions.finish(lease) }
             do throws(ClientError) {
-                return try await send(
-                    isIdempotent: true, session: lease.message, until: deadline, attempts, attempt)
+                return try await send(isIdempotent: true, session: lease.message, until: deadline, attempt)
             } catch {
                 guard error.code == .sessionExpired else { throw error }
                 sessions.drop(lease.client)
-                // An earlier attempt may have been applied before the session ended.
-                guard attempts.value == 1, !reopened else { throw ClientError(.unknown, error.description) }
+                // No attempt was applied, or the error would be `unknown`.
+                guard !reopened else { throw error }
                 reopened = true
             }
         }
@@ -214,31 +212,17 @@ extension StrataClient {
 
     private func send<Value: Sendable>(
         isIdempotent: Bool, session: Strata_V1_SessionSequence?, until deadline: ClientClock.Instant,
-        _ attempts: AttemptCount,
         _ attempt: @escaping @Sendable (String, CallOptions, Strata_V1_SessionSequence?, SentFlag) async throws -> Value
     ) async throws(ClientError) -> Value {
-        do throws(ClientError) {
-            return try await retrying(first: nil, until: deadline, isRepeatable: isIdempotent) {
-                (address, options) async -> Attempt<Value> in
-                let sent = SentFlag()
-                do {
-                    attempts.add()
-                    return .done(try await attempt(address, options, session, sent))
-                } catch {
-                    let judged: Attempt<Value> = self.judge(
-                        error, from: address, wasSent: sent.isSet, isIdempotent: isIdempotent)
-                    // An attempt that could be retried without a session was certainly not carried out: don't count it.
-                    let plain: Attempt<Value> = self.judge(
-                        error, from: address, wasSent: sent.isSet, isIdempotent: false)
-                    if case .retry = plain { attempts.remove() }
-                    if case .failed(let failure) = plain, failure.isRefusal { attempts.remove() }
-                    return judged
-                }
+        try await retrying(
+            first: nil, until: deadline, isRepeatable: isIdempotent, effect: session == nil ? .write : .sessionWrite
+        ) { (address, options) async -> Attempt<Value> in
+            let sent = SentFlag()
+            do {
+                return .done(try await attempt(address, options, session, sent))
+            } catch {
+                return self.judge(error, from: address, wasSent: sent.isSet, isIdempotent: isIdempotent)
             }
-        } catch {
-            // After a time-out or a refusal, an earlier attempt may still have been applied.
-            guard session != nil, error.code == .unavailable || error.isRefusal, attempts.value > 0 else { throw error }
-            throw ClientError(.unknown, error.description)
         }
     }
 
@@ -302,12 +286,4 @@ extension StrataClient {
             }
         }
     }
-}
-
-/// Attempts of one write that may have reached a server.
-final class AttemptCount: Sendable {
-    private let count = Atomic<Int>(0)
-    var value: Int { count.load(ordering: .relaxed) }
-    func add() { count.add(1, ordering: .relaxed) }
-    func remove() { count.subtract(1, ordering: .relaxed) }
 }

@@ -38,7 +38,7 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
     private static let keys: [Self] = [
         Self("put", Keys.OpenSession.descriptor, .unavailable) { try await $0.put([1], [2]) },
         Self("put", Keys.Put.descriptor, .unknown) { try await $0.put([1], [2]) },
-        Self("idempotent put", Keys.Put.descriptor, .unavailable) { try await $0.put([1], [2], isIdempotent: true) },
+        Self("idempotent put", Keys.Put.descriptor, .unknown) { try await $0.put([1], [2], isIdempotent: true) },
         Self("delete", Keys.Delete.descriptor, .unknown) { try await $0.delete([1]) },
         Self("increment", Keys.Increment.descriptor, .unknown) { try await $0.increment([1]) },
         Self("get", Keys.Get.descriptor, .unavailable) { _ = try await $0.get([1]) },
@@ -47,7 +47,7 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
     private static let records: [Self] = [
         Self("produce", Broker.FetchMetadata.descriptor, .unavailable) { try await produce($0, isIdempotent: false) },
         Self("produce", Broker.Produce.descriptor, .unknown) { try await produce($0, isIdempotent: false) },
-        Self("idempotent produce", Broker.Produce.descriptor, .unavailable) {
+        Self("idempotent produce", Broker.Produce.descriptor, .unknown) {
             try await produce($0, isIdempotent: true)
         },
         Self("a producer", Broker.FetchMetadata.descriptor, .unavailable) { try await send($0) },
@@ -65,7 +65,7 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
         Self("members", Broker.FetchMetadata.descriptor, .unavailable) { _ = try await $0.members() },
         Self("topics", Broker.FetchMetadata.descriptor, .unavailable) { _ = try await $0.topics() },
         Self("describeTopics", Broker.FetchMetadata.descriptor, .unavailable) { _ = try await $0.describeTopics() },
-        Self("createTopic", Broker.CreateTopic.descriptor, .unavailable) {
+        Self("createTopic", Broker.CreateTopic.descriptor, .unknown) {
             try await $0.createTopic("events", partitions: 1)
         },
         Self("createTopic that must be new", Broker.CreateTopic.descriptor, .unknown) {
@@ -75,11 +75,11 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
         Self("addPartitions", Admin.AddPartitions.descriptor, .unknown) {
             try await $0.addPartitions(to: "events", count: 2)
         },
-        Self("changeTopic", Admin.ChangeTopic.descriptor, .unavailable) { try await $0.changeTopic("events") },
-        Self("deleteRecords", Admin.DeleteRecords.descriptor, .unavailable) {
+        Self("changeTopic", Admin.ChangeTopic.descriptor, .unknown) { try await $0.changeTopic("events") },
+        Self("deleteRecords", Admin.DeleteRecords.descriptor, .unknown) {
             try await $0.deleteRecords(of: "events", partition: 0, before: 1)
         },
-        Self("place", Admin.PlacePartition.descriptor, .unavailable) {
+        Self("place", Admin.PlacePartition.descriptor, .unknown) {
             try await $0.place(topic: "events", partition: 0, on: ["node1"])
         },
         Self("balanceReplicas", Admin.BalanceReplicas.descriptor, .unavailable) {
@@ -93,10 +93,10 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
         Self("committedOffsets", Groups.FetchOffsets.descriptor, .unavailable) {
             _ = try await $0.committedOffsets(of: "g")
         },
-        Self("a commit", Groups.CommitMany.descriptor, .unavailable) {
+        Self("a commit", Groups.CommitMany.descriptor, .unknown) {
             try await $0.commit(Strata_V1_CommitOffsetsRequest(), until: $0.newDeadline)
         },
-        Self("resetOffsets", Groups.ResetOffsets.descriptor, .unavailable) {
+        Self("resetOffsets", Groups.ResetOffsets.descriptor, .unknown) {
             try await $0.resetOffsets(of: "g", to: [])
         },
         Self("deleteGroup", Groups.DeleteGroup.descriptor, .unknown) { try await $0.deleteGroup("g") },
@@ -220,7 +220,7 @@ struct RequestKind: Sendable, CustomTestStringConvertible {
             }
             try await waitUntil("the second attempt arrives") { cluster.state.withLock { $0.hangingCalls } == 1 }
             #expect(clock.elapsed == .milliseconds(150))
-            #expect(try await pending.end(at: deadline, of: clock).code == (isKey ? .unknown : .unavailable))
+            #expect(try await pending.end(at: deadline, of: clock).code == .unknown)
             await client.close()
         }
     }

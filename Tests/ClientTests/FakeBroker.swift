@@ -70,6 +70,10 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
             return response
         }
         cluster.state.withLock { $0.received.append(request.recordBatch) }
+        guard request.recordBatch.count <= cluster.state.withLock({ $0.batchBytesMax }) ?? .max else {
+            response.error = .errorMessageTooLarge
+            return response
+        }
         let step = cluster.step()
         switch step {
         case .fail(let code):
@@ -144,14 +148,23 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
     ) async throws -> Strata_V1_FetchMetadataResponse {
         let state = cluster.state.withLock { $0 }
         state.onPreparation()
+        let isCutOff = state.cutOff == index
+        let leader = state.addresses[isCutOff ? index : state.believedLeader ?? state.leader]
         return .with { response in
+            if state.namesMembers {
+                response.nodes = state.addresses.map { address in .with { $0.address = address } }
+                if !isCutOff { response.controller.address = leader }
+            }
             response.topics = [
                 .with { topic in
                     topic.name = "events"
-                    topic.partitions = state.logs.indices.map { number in
+                    if let bytes = state.batchBytesMax {
+                        topic.settings = [.with { ($0.name, $0.value) = ("max.message.bytes", "\(bytes)") }]
+                    }
+                    topic.partitions = state.logs.indices.prefix(isCutOff ? 1 : .max).map { number in
                         .with { partition in
                             partition.partition = UInt32(number)
-                            partition.leader.address = state.addresses[state.believedLeader ?? state.leader]
+                            partition.leader.address = leader
                             partition.highWatermark = state.end(number)
                         }
                     }
@@ -178,6 +191,11 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
         let partition = Int(request.partition)
         let end = state.end(partition)
         let start = request.startFrom == .startLatest ? end : request.offset
+        // A node that is cut off has no records.
+        let known = state.cutOff == index ? 0 : end
+        guard start <= known else {
+            throw RPCError(code: .outOfRange, message: "beyond the end", metadata: ["strata-next-offset": "\(known)"])
+        }
         try await response.write(
             .with {
                 $0.startOffset = start

@@ -1,4 +1,4 @@
-// The group coordinator of a fake node. It assigns partition 0 of "events" to every member, and knows no offsets.
+// The group coordinator of a fake node. It assigns the same partitions of "events" to every member.
 import GRPCCore
 import StrataProtocol
 import SwiftProtobuf
@@ -8,6 +8,9 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     let heartbeats = Counter()
     /// Requests for offsets.
     let fetches = Counter()
+    let assigned = Mutex<[UInt32]>([0])
+    /// The newest offset of each partition.
+    let stored = Mutex<[UInt32: UInt64]>([:])
     private let offsets = Mutex<[UInt64]>([])
     private let firstFetchError: RPCError?
     private let answeredHeartbeats: Int
@@ -32,7 +35,7 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
             response.assignment = [
                 .with {
                     $0.topic = "events"
-                    $0.partitions = [0]
+                    $0.partitions = assigned.withLock { $0 }
                 }
             ]
         }
@@ -43,7 +46,11 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
     ) throws -> Strata_V1_FetchOffsetsResponse {
         fetches.add()
         if fetches.value == 1, let firstFetchError { throw firstFetchError }
-        return .init()
+        return .with { response in
+            response.offsets = stored.withLock { $0 }.map { partition, offset in
+                .with { ($0.topic, $0.partition, $0.offset) = ("events", partition, offset) }
+            }
+        }
     }
 
     func leaveGroup(request: Strata_V1_LeaveGroupRequest, context: ServerContext) -> Strata_V1_LeaveGroupResponse {
@@ -58,6 +65,7 @@ final class FakeCoordinator: Strata_V1_ConsumerGroups.SimpleServiceProtocol {
 
     func commitMany(request: Strata_V1_CommitManyRequest, context: ServerContext) -> Strata_V1_CommitManyResponse {
         offsets.withLock { $0 += request.commits.flatMap(\.offsets).map(\.offset) }
+        for offset in request.commits.flatMap(\.offsets) { stored.withLock { $0[offset.partition] = offset.offset } }
         return .with { $0.commits = request.commits.map { _ in Strata_V1_CommitOffsetsResponse() } }
     }
 

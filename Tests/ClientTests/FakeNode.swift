@@ -28,6 +28,12 @@ final class FakeCluster: Sendable {
         var leader = 0
         /// A wrong leader for the metadata to report; nil reports the real one.
         var believedLeader: Int?
+        /// Whether the metadata names the members, and the leader as the controller's.
+        var namesMembers = false
+        /// A node that is cut off. Its metadata has no controller, and only partition 0, which it believes to lead.
+        var cutOff: Int?
+        /// The largest batch that is stored, and the topic's setting in the metadata.
+        var batchBytesMax: Int?
         /// The stored batches of each partition.
         var logs: [[Data]] = [[]]
         var batches: [Data] {

@@ -9,6 +9,7 @@ final class CommitQueue: Sendable {
     private struct Item {
         let request: Strata_V1_CommitOffsetsRequest
         let deadline: ClientClock.Instant
+        let sent: SentFlag
         let answer: CheckedContinuation<Result<Strata_V1_CommitOffsetsResponse, any Error>, Never>
     }
 
@@ -34,42 +35,49 @@ final class CommitQueue: Sendable {
     init(clock: ClientClock) { self.clock = clock }
 
     /// Sends a commit as part of a batch.
+    /// - Parameter sent: set if the call fails after it may have been sent.
     /// - Throws: the error of the shared call.
     func commit(
-        _ request: Strata_V1_CommitOffsetsRequest, to server: StrataClient.GroupsClient, at address: String,
-        within timeout: Duration, _ options: CallOptions
+        _ request: Strata_V1_CommitOffsetsRequest, over connection: ConnectionPool.Connection, to address: String,
+        within timeout: Duration, _ options: CallOptions, sent: SentFlag
     ) async throws -> Strata_V1_CommitOffsetsResponse {
         let result = await withCheckedContinuation { continuation in
-            let item = Item(request: request, deadline: clock.now + timeout, answer: continuation)
+            let item = Item(request: request, deadline: clock.now + timeout, sent: sent, answer: continuation)
             let begins = lanes.withLock { lanes in
                 lanes[address, default: Lane()].waiting.append(item)
                 guard lanes[address, default: Lane()].callsUnderWay < Self.callsMax else { return false }
                 lanes[address]?.callsUnderWay += 1
                 return true
             }
-            if begins { Task { await send(to: server, at: address, options) } }
+            if begins { Task { await send(over: connection, to: address, options) } }
         }
         return try result.get()
     }
 
     /// Calls the server until the queue is empty.
-    private func send(to server: StrataClient.GroupsClient, at address: String, _ options: CallOptions) async {
+    private func send(over connection: ConnectionPool.Connection, to address: String, _ options: CallOptions) async {
         while true {
             if lanes.withLock({ $0[address]?.hasCompany == true }) { try? await clock.sleep(for: Self.linger) }
             guard let items = next(address) else { return }
             var request = Strata_V1_CommitManyRequest()
             request.commits = items.map(\.request)
             let timeout = max((items.map(\.deadline).min() ?? clock.now) - clock.now, .zero)
+            let sent = SentFlag()
             do {
-                let response = try await clock.throwingCall(within: timeout, options) { [request] in
-                    try await server.commitMany(request, options: $0)
+                let response: Strata_V1_CommitManyResponse = try await clock.throwingCall(within: timeout, options) {
+                    [request] in
+                    try await connection.once(
+                        request, Strata_V1_ConsumerGroups.Method.CommitMany.descriptor, options: $0, sent: sent)
                 }
                 guard response.commits.count == items.count else {
                     throw RPCError(code: .internalError, message: "the server has not answered every commit")
                 }
                 for (item, answer) in zip(items, response.commits) { item.answer.resume(returning: .success(answer)) }
             } catch {
-                for item in items { item.answer.resume(returning: .failure(error)) }
+                for item in items {
+                    if sent.isSet { item.sent.set() }
+                    item.answer.resume(returning: .failure(error))
+                }
             }
         }
     }

@@ -46,11 +46,17 @@ public struct Consumer: AsyncSequence, Sendable {
         membership.ownership.assigned.map { AssignedPartition(topic: $0.topic, partition: $0.number) }
     }
 
+    /// What keeps this member from reading at the moment; empty if nothing does.
+    ///
+    /// The member waits for a coordinator or a partition that is unavailable, and goes on when it is back. A problem
+    /// appears here once a request has timed out. Problems that waiting can't mend end the sequence instead.
+    public var problems: [ClientError] { membership.problems }
+
     /// Commits everything that was delivered, the newest record included.
     /// - Throws: ``ClientError/Code/sessionExpired`` if partitions have moved to other members meanwhile. Those members
     ///   receive the uncommitted records again.
     public func commit() async throws(ClientError) {
-        try await membership.commit(includesCurrent: true)
+        try await membership.commit(.delivered)
         if membership.ownership.takeLoss() {
             throw ClientError(
                 .sessionExpired, "partitions went to other members; some of their records will be read again")

@@ -9,6 +9,9 @@ public struct ConsumerOptions: Hashable, Sendable {
     /// How often the offsets of processed records are committed; nil: only by ``Consumer/commit()``.
     public var commitInterval: Duration? = .seconds(5)
     /// Where to begin reading a partition that has no committed offset.
+    ///
+    /// `latest` applies when the group begins to read a topic. These ends are committed at once, also without a
+    /// ``commitInterval``. Partitions and topics that are created later are read from their first record.
     public var start: ConsumeStart = .earliest
     /// The name of a static member. Two processes must never use the same name.
     ///

@@ -11,7 +11,7 @@ final class Membership: Sendable {
     private static let safeShare = 0.9
     /// The longest pause after an accepted heartbeat. Partitions that others release arrive with the next heartbeat.
     private static let heartbeatIntervalMax = Duration.seconds(1)
-    /// The pause before a failed heartbeat, read or commit is retried.
+    /// The pause before a failed heartbeat or commit is retried.
     private static let retryPause = Duration.milliseconds(100)
     /// The deadline of the leave request, counted from before the last commit.
     private static let leavingTime = Duration.seconds(3)
@@ -21,6 +21,18 @@ final class Membership: Sendable {
         var epoch: Int32 = 0
         /// Commits run in order, so that an older one can't overwrite a newer one unless it arrives after its time-out.
         var lastCommit: Task<Void, any Error>?
+        /// Why the last request to the coordinator failed.
+        var problem: ClientError?
+    }
+
+    /// What a commit includes.
+    enum CommitScope {
+        /// Only where reading began in the partitions that have no offset.
+        case starts
+        /// Those starts, and the processed records.
+        case processed
+        /// The current record too.
+        case delivered
     }
 
     let ownership: Ownership
@@ -45,6 +57,15 @@ final class Membership: Sendable {
     /// The time limit for one request: at most a third of the session, because heartbeats may wait for it.
     private var patience: Duration { min(options.sessionTimeout / 3, client.options.requestTimeout) }
 
+    /// What keeps the member from reading at the moment.
+    var problems: [ClientError] { [state.withLock { $0.problem }].compactMap(\.self) + ownership.problems }
+
+    /// Reports a failed request. A final failure ends the consumer.
+    private func report(_ error: ClientError) {
+        if Self.isFinal(error) { return ownership.fail(error) }
+        state.withLock { $0.problem = ClientError(error.code, "group \(group) can't go on: \(error)") }
+    }
+
     /// Whether a request to the coordinator would fail in the same way again.
     private static func isFinal(_ error: ClientError) -> Bool {
         error.code == .closed || error.code == .invalid || error.isRefusal
@@ -54,15 +75,16 @@ final class Membership: Sendable {
 
     /// Keeps the membership until it is cancelled.
     func run() async {
+        guard let plan = await startPlan() else { return }
         async let committing: Void = commitRegularly()
         while !Task.isCancelled, !ownership.isClosed {
             if ownership.isOver { rejoin() }
             if ownership.hasRevoked {
                 // The next owner resumes at the last commit. Without this one, some records are read twice.
-                if options.commitInterval != nil { try? await commit(includesCurrent: false) }
+                await commitBeforeRelease()
                 ownership.dropRevoked()
             }
-            await ownership.waitForReader(await sendHeartbeat())
+            await ownership.waitForReader(await sendHeartbeat(plan))
         }
         _ = await committing
     }
@@ -75,15 +97,16 @@ final class Membership: Sendable {
 
     /// One heartbeat.
     /// - Returns: how long to wait before the next.
-    private func sendHeartbeat() async -> Duration {
+    private func sendHeartbeat(_ plan: StartPlan) async -> Duration {
         let request = heartbeat()
         let answer: (response: Strata_V1_GroupHeartbeatResponse, sent: ClientClock.Instant)
         do throws(ClientError) {
             answer = try await send(request)
         } catch {
-            if Self.isFinal(error) { ownership.fail(error) }
+            report(error)
             return Self.retryPause
         }
+        state.withLock { $0.problem = nil }
         guard !answer.response.hasError else { return refused(answer.response.error) }
         // A response that arrives too late does not renew the session.
         let end = answer.sent + options.sessionTimeout * Self.safeShare
@@ -94,7 +117,7 @@ final class Membership: Sendable {
         }
         let new = ownership.assign(
             Set(assigned), until: end, revocationEnd: answer.sent + options.rebalanceTimeout * Self.safeShare)
-        if !new.isEmpty { await begin(new) }
+        if !new.isEmpty { await begin(new, plan) }
         // Another member is waiting for the revoked partitions.
         if ownership.hasRevoked { return .zero }
         return min(.milliseconds(Int(answer.response.heartbeatIntervalMs)), Self.heartbeatIntervalMax)
@@ -165,7 +188,19 @@ final class Membership: Sendable {
 
     // MARK: reading
 
-    private func begin(_ partitions: [OwnedPartition]) async {
+    /// Returns nil if the consumer has ended or failed first.
+    private func startPlan() async -> StartPlan? {
+        while true {
+            do throws(ClientError) {
+                return try await client.startPlan(options.start, group: group, topics: topics, patience: patience)
+            } catch {
+                report(error)
+                guard !Self.isFinal(error), (try? await clock.sleep(for: Self.retryPause)) != nil else { return nil }
+            }
+        }
+    }
+
+    private func begin(_ partitions: [OwnedPartition], _ plan: StartPlan) async {
         var offsets: [OwnedPartition: UInt64] = [:]
         while true {
             do throws(ClientError) {
@@ -176,71 +211,74 @@ final class Membership: Sendable {
                 }
                 break
             } catch {
-                if Self.isFinal(error) { return ownership.fail(error) }
+                report(error)
                 // Reading needs the offsets. Stop retrying once other members may have the partitions.
-                if ownership.isOver || Task.isCancelled { return }
+                if Self.isFinal(error) || ownership.isOver || Task.isCancelled { return }
                 try? await clock.sleep(for: Self.retryPause)
             }
         }
         for partition in partitions {
-            let offset = offsets[partition]
-            ownership.begin(partition, at: offset, Task { await read(partition, from: offset.map { .offset($0) }) })
+            let start: UInt64? =
+                switch plan.start(of: partition) {
+                case .offset(let offset) where plan.dependsOnTime: offset
+                case .earliest: 0
+                // The first stream tells it.
+                case .offset, .latest, .timestamp: nil
+                }
+            ownership.place(partition, committed: offsets[partition], start: start)
         }
-    }
-
-    private func read(_ partition: OwnedPartition, from committed: ConsumeStart?) async {
-        var reading = ReadOptions()
-        reading.allowsFollowers = options.allowsFollowers
-        reading.bufferBytesMax = 1 << 20
-        var start = committed ?? options.start
-        // Set by the first stream. It detects a recreated topic, whose offsets mean other records.
-        var partitionID: UInt64 = 0
-        while !Task.isCancelled {
-            let position = ConsumePosition(start, of: partitionID)
-            do throws(ClientError) {
-                let records = client.records(
-                    of: partition.topic, partition: partition.number, at: position, options: reading)
-                for try await record in records {
-                    guard await ownership.offer(record, of: partition) else { return }
-                    start = .offset(record.offset + 1)
-                }
-            } catch {
-                switch error.code {
-                case .offsetOutOfRange:
-                    // Retention has removed records that the group had not read.
-                    start = error.nextOffset.map { .offset($0) } ?? .earliest
-                case .unavailable, .unknown, .storage: break
-                // The coordinator learns of a deleted topic too.
-                case .unknownTopic, .closed: return
-                default: return ownership.fail(error)
-                }
-            }
-            switch start {
-            // Keep the offset that this read resolved. Resolving it again would skip the records committed in between.
-            case .latest, .timestamp: start = position.start
-            case .earliest, .offset: break
-            }
-            partitionID = position.partitionID
-            try? await clock.sleep(for: Self.retryPause)
+        let storing = plan.dependsOnTime ? Task { await storeStarts() } : nil
+        for partition in partitions {
+            let reader = PartitionReader(client: client, ownership: ownership, partition: partition, options: options)
+            let committed = offsets[partition]
+            ownership.begin(
+                partition,
+                Task {
+                    if committed == nil { await storing?.value }
+                    await reader.run(from: committed.map { .offset($0) } ?? plan.start(of: partition))
+                })
         }
     }
 
     // MARK: commits
 
+    /// Commits where reading begins, until that succeeds or the partitions are gone. After a crash, the next member
+    /// would otherwise begin at a later end.
+    private func storeStarts() async {
+        while !ownership.isClosed, !ownership.unstoredStarts.isEmpty {
+            do throws(ClientError) {
+                try await commit(.starts)
+            } catch {
+                report(error)
+                if Self.isFinal(error) { return }
+                try? await clock.sleep(for: Self.retryPause)
+            }
+        }
+    }
+
+    /// Commits what the next owner of a partition should know.
+    private func commitBeforeRelease() async {
+        if options.commitInterval != nil {
+            try? await commit(.processed)
+        } else if options.start == .latest {
+            try? await commit(.starts)
+        }
+    }
+
     private func commitRegularly() async {
         guard let interval = options.commitInterval else { return }
         while (try? await clock.sleep(for: interval)) != nil, !ownership.isClosed {
             // If this commit fails, the next one covers its offsets.
-            try? await commit(includesCurrent: false)
+            try? await commit(.processed)
         }
     }
 
-    func commit(includesCurrent: Bool) async throws(ClientError) {
+    func commit(_ scope: CommitScope) async throws(ClientError) {
         let task = state.withLock { state in
             let previous = state.lastCommit
             let task = Task {
                 _ = await previous?.result
-                try await send(ownership.uncommitted(includesCurrent: includesCurrent))
+                try await send(scope)
             }
             state.lastCommit = task
             return task
@@ -252,11 +290,16 @@ final class Membership: Sendable {
         }
     }
 
-    private func send(_ offsets: [OwnedPartition: UInt64]) async throws(ClientError) {
-        guard !offsets.isEmpty else { return }
+    private func send(_ scope: CommitScope) async throws(ClientError) {
         let deadline = clock.now + patience
+        var includesCurrent = scope == .delivered
         while true {
+            // Read the epoch first. Offsets from before a lost session must never be sent with a later epoch.
             let epoch = epoch
+            let offsets =
+                scope == .starts ? ownership.unstoredStarts : ownership.uncommitted(includesCurrent: includesCurrent)
+            guard !offsets.isEmpty else { return }
+            includesCurrent = false
             var request = Strata_V1_CommitOffsetsRequest()
             request.group = group
             request.memberID = id
@@ -275,7 +318,7 @@ final class Membership: Sendable {
                 return ownership.noteCommitted(offsets)
             } catch {
                 // A heartbeat in flight may bring the new epoch.
-                guard error.code == .sessionExpired, clock.now + Self.retryPause < deadline,
+                guard error.code == .sessionExpired || error.code == .unknown, clock.now + Self.retryPause < deadline,
                     self.epoch != 0, !ownership.isOver, (try? await clock.sleep(for: Self.retryPause)) != nil,
                     self.epoch != epoch
                 else { throw error }
@@ -295,7 +338,7 @@ final class Membership: Sendable {
         let isMember = epoch != 0 && !ownership.isOver
         let deadline = clock.now + Self.leavingTime
         if isMember {
-            if options.commitInterval != nil { try? await commit(includesCurrent: false) }
+            await commitBeforeRelease()
             ownership.loseAll()
             var request = Strata_V1_LeaveGroupRequest()
             request.group = group

@@ -21,12 +21,19 @@ final class Ownership: Sendable {
         /// The offset after the last processed record, and the committed offset.
         var processed: UInt64?
         var committed: UInt64?
+        /// Where reading began, if the group had no offset. It is committed while no record is processed.
+        var start: UInt64?
+        /// The group's offset has been fetched.
+        var isPlaced = false
+        /// Why the partition can't be read at the moment.
+        var problem: ClientError?
         /// The partition moves to another member, so no more records are delivered.
         var isRevoked = false
         var reading: Task<Void, Never>?
         var giver: CheckedContinuation<Void, Never>?
 
         var waiting: Int { records.count - taken }
+        var unstoredStart: UInt64? { processed == nil && committed == nil ? start : nil }
     }
 
     fileprivate struct State {
@@ -125,7 +132,8 @@ final class Ownership: Sendable {
     /// Enqueues a record. Waits while the partition's buffer is full.
     /// - Returns: false when the partition is no longer owned.
     func offer(_ record: IncomingRecord, of partition: OwnedPartition) async -> Bool {
-        while true {
+        // A cancelled task must not fill the slot of a later assignment.
+        while !Task.isCancelled {
             let (answer, taker) = state.withLock { state -> (Bool?, CheckedContinuation<Void, Never>?) in
                 guard let waiting = state.waiting(of: partition) else { return (false, nil) }
                 guard waiting < recordsMax else { return (nil, nil) }
@@ -143,6 +151,24 @@ final class Ownership: Sendable {
                 }
                 if goesOn { continuation.resume() }
             }
+        }
+        return false
+    }
+
+    /// Sets where reading begins in a partition. It has no effect once the group has an offset.
+    func noteStart(of partition: OwnedPartition, at offset: UInt64) {
+        state.withLock { if $0.slots[partition]?.isPlaced == true { $0.slots[partition]?.start = offset } }
+    }
+
+    /// Sets why a partition can't be read; nil when it can again.
+    func noteProblem(of partition: OwnedPartition, _ problem: ClientError?) {
+        state.withLock { $0.slots[partition]?.problem = problem }
+    }
+
+    /// The problems of the partitions being read, in their order.
+    var problems: [ClientError] {
+        state.withLock { state in
+            state.order.compactMap { state.slots[$0].flatMap { $0.isRevoked ? nil : $0.problem } }
         }
     }
 
@@ -175,11 +201,19 @@ final class Ownership: Sendable {
         return new
     }
 
-    /// Registers a partition's committed offset and its fetching task, so that the task can be cancelled.
-    func begin(_ partition: OwnedPartition, at offset: UInt64?, _ reading: Task<Void, Never>) {
+    /// Registers a partition's committed offset, and where reading begins if there is none and that is known.
+    func place(_ partition: OwnedPartition, committed: UInt64?, start: UInt64?) {
+        state.withLock { state in
+            state.slots[partition]?.committed = committed
+            state.slots[partition]?.start = start
+            state.slots[partition]?.isPlaced = true
+        }
+    }
+
+    /// Registers a partition's fetching task, so that it can be cancelled.
+    func begin(_ partition: OwnedPartition, _ reading: Task<Void, Never>) {
         let isOwned = state.withLock { state in
             guard state.slots[partition]?.isRevoked == false else { return false }
-            state.slots[partition]?.committed = offset
             state.slots[partition]?.reading = reading
             return true
         }
@@ -235,16 +269,19 @@ final class Ownership: Sendable {
 
     // MARK: offsets
 
-    /// The processed offsets that are not committed yet.
+    /// The processed offsets that are not committed yet, and the `unstoredStarts`.
     /// - Parameter includesCurrent: counts the current record as processed.
     func uncommitted(includesCurrent: Bool) -> [OwnedPartition: UInt64] {
         state.withLock { state in
             if includesCurrent, let (partition, offset) = state.current {
                 state.slots[partition]?.processed = offset + 1
             }
-            return state.slots.compactMapValues { $0.processed == $0.committed ? nil : $0.processed }
+            return state.slots.compactMapValues { $0.processed == $0.committed ? $0.unstoredStart : $0.processed }
         }
     }
+
+    /// Where reading began in the partitions that have neither an offset nor a processed record.
+    var unstoredStarts: [OwnedPartition: UInt64] { state.withLock { $0.slots.compactMapValues(\.unstoredStart) } }
 
     /// Returns and clears `hasLostRecords`.
     func takeLoss() -> Bool {

@@ -152,18 +152,9 @@ extension StrataClient {
     public func deleteGroup(_ name: String) async throws(ClientError) {
         var request = Strata_V1_DeleteGroupRequest()
         request.group = name
-        let message = request
-        let response = try await atCoordinator(of: name, until: nil, isRepeatable: false) {
-            (address, options) async -> Attempt<Strata_V1_DeleteGroupResponse> in
-            let sent = SentFlag()
-            return await self.attempt(at: address, isRepeatable: false, sent: sent) { _ in
-                try await self.pool.connection(to: address).once(
-                    message, Strata_V1_ConsumerGroups.Method.DeleteGroup.descriptor, options: options, sent: sent)
-            } error: {
-                $0.hasError ? $0.error : nil
-            }
-        }
-        if response.hasError { throw ClientError(response.error) }
+        let _: Strata_V1_DeleteGroupResponse = try await write(
+            request, Strata_V1_ConsumerGroups.Method.DeleteGroup.descriptor, toCoordinatorOf: name, isRepeatable: false
+        ) { $0.hasError ? $0.error : nil }
     }
 
     /// Sets a group's committed offsets. Partitions that are not listed keep theirs.
@@ -178,12 +169,9 @@ extension StrataClient {
                 $0.offset = offset.offset
             }
         }
-        let message = request
-        _ = try await askCoordinator(of: group) {
-            try await $0.resetOffsets(message, options: $1)
-        } error: {
-            $0.hasError ? $0.error : nil
-        }
+        let _: Strata_V1_ResetOffsetsResponse = try await write(
+            request, Strata_V1_ConsumerGroups.Method.ResetOffsets.descriptor, toCoordinatorOf: group, isRepeatable: true
+        ) { $0.hasError ? $0.error : nil }
     }
 
     // MARK: calls
@@ -198,7 +186,7 @@ extension StrataClient {
         _ call: @escaping @Sendable (GroupsClient, CallOptions) async throws -> Response,
         error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
     ) async throws(ClientError) -> Response {
-        let response = try await atCoordinator(of: group, until: deadline, isRepeatable: true) {
+        try await atCoordinator(of: group, until: deadline, effect: .none, error: error) {
             (address, options) async -> Attempt<Response> in
             await self.attempt(at: address) {
                 try await call($0, options)
@@ -206,39 +194,61 @@ extension StrataClient {
                 error($0)
             }
         }
-        if let refusal = error(response) { throw ClientError(refusal) }
-        return response
+    }
+
+    /// Asks the coordinator of a group to change it.
+    private func write<Request: Message, Response: Message>(
+        _ request: Request, _ method: MethodDescriptor, toCoordinatorOf group: String, isRepeatable: Bool,
+        error: @escaping @Sendable (Response) -> Strata_V1_GroupError?
+    ) async throws(ClientError) -> Response {
+        try await atCoordinator(of: group, until: nil, isRepeatable: isRepeatable, effect: .write, error: error) {
+            (address, options) async -> Attempt<Response> in
+            let sent = SentFlag()
+            return await self.attempt(at: address, isRepeatable: isRepeatable, sent: sent) { _ in
+                try await self.pool.connection(to: address).once(request, method, options: options, sent: sent)
+            } error: {
+                error($0)
+            }
+        }
     }
 
     /// Commits offsets of a member, together with those of other consumers of this client.
     func commit(
         _ request: Strata_V1_CommitOffsetsRequest, until deadline: ClientClock.Instant
     ) async throws(ClientError) {
-        let response = try await atCoordinator(of: request.group, until: deadline, isRepeatable: true) {
-            (address, options) async -> Attempt<Strata_V1_CommitOffsetsResponse> in
-            await self.attempt(at: address) { server in
-                let timeout = self.attemptTime(until: deadline, isRepeatable: true)
-                return try await self.commits.commit(request, to: server, at: address, within: timeout, options)
+        typealias Response = Strata_V1_CommitOffsetsResponse
+        let error: @Sendable (Response) -> Strata_V1_GroupError? = { $0.hasError ? $0.error : nil }
+        _ = try await atCoordinator(of: request.group, until: deadline, effect: .write, error: error) {
+            (address, options) async -> Attempt<Response> in
+            let sent = SentFlag()
+            return await self.attempt(at: address, sent: sent) { _ in
+                try await self.commits.commit(
+                    request, over: self.pool.connection(to: address), to: address,
+                    within: self.attemptTime(until: deadline, isRepeatable: true), options, sent: sent)
             } error: {
-                $0.hasError ? $0.error : nil
+                error($0)
             }
         }
-        if response.hasError { throw ClientError(response.error) }
     }
 
     /// Runs attempts until one reaches the coordinator of a group.
+    /// - Throws: also the error in the coordinator's response.
     private func atCoordinator<Response: Sendable>(
-        of group: String, until deadline: ClientClock.Instant?, isRepeatable: Bool,
+        of group: String, until deadline: ClientClock.Instant?, isRepeatable: Bool = true, effect: RequestEffect,
+        error: @escaping @Sendable (Response) -> Strata_V1_GroupError?,
         _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Response>
     ) async throws(ClientError) -> Response {
         try await retrying(
-            first: coordinators.leader(group, 0), until: deadline ?? newDeadline, isRepeatable: isRepeatable
+            first: coordinators.leader(group, 0), until: deadline ?? newDeadline, isRepeatable: isRepeatable,
+            effect: effect
         ) { (address, options) async -> Attempt<Response> in
             let result = await attempt(address, options)
             switch result {
-            case .done: self.coordinators.learn(group, 0, address)
+            case .done(let response):
+                self.coordinators.learn(group, 0, address)
+                if let refusal = error(response) { return .failed(ClientError(refusal)) }
             case .retry(_, let coordinator): self.coordinators.learn(group, 0, coordinator)
-            case .failed: break
+            case .failed: self.coordinators.learn(group, 0, nil)
             }
             return result
         }

@@ -30,9 +30,7 @@ public final class PartitionProducer: Sendable {
 
         /// Fails the batch. The error becomes `unknown` if the batch is in doubt.
         func fail(_ error: ClientError) {
-            let isCertain = !isInDoubt || error.code == .unknown
-            let text = "\(error); an earlier attempt may have been carried out"
-            completion(.failure(isCertain ? error : ClientError(.unknown, text)))
+            completion(.failure(isInDoubt ? error.afterDoubt : error))
         }
     }
 
@@ -253,6 +251,7 @@ extension PartitionProducer {
             return await pause()
         }
         state.withLock { $0.isStreamEnding = false }
+        let begun = clock.now
         let isClean = await withTaskGroup(of: Bool?.self) { group in
             group.addTask { await self.exchange(address) }
             group.addTask {
@@ -271,8 +270,10 @@ extension PartitionProducer {
             retryOrFail(number, ClientError(.unknown, text))
         }
         if !isClean { client.routing.learn(topic, partition, nil) }
+        guard client.routing.leader(topic, partition) == nil, !Task.isCancelled else { return }
+        client.servers.avoid(address, afterAttemptSince: begun)
         // No leader is known: allow time for an election.
-        if client.routing.leader(topic, partition) == nil { await pause() }
+        await pause()
     }
 
     /// - Returns: false when the stream broke.

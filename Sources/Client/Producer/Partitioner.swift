@@ -1,10 +1,10 @@
-// Chooses a record's partition. By default, keys land where Kafka's default partitioner puts them, so that Strata and
-// Kafka producers can share a topic. That choice may depend only on the key and the number of partitions.
+// Chooses a record's partition. By default, keys land where Kafka's Java client puts them, so that both kinds of
+// producer can share a topic. That choice may depend only on the key and the number of partitions.
 
 /// Chooses the partition of a record that names none.
 public enum Partitioner: Hashable, Sendable, CaseIterable {
-    /// Records with the same key go to the same partition until partitions are added: murmur2, as Kafka's clients do.
-    /// Those without a key go as with ``sticky``.
+    /// Records with the same key go to the same partition until partitions are added: murmur2, as Kafka's Java client
+    /// does. Those without a key go as with ``sticky``.
     case keyHash
     /// Each record goes to the next partition, whatever its key.
     case roundRobin

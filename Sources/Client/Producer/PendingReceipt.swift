@@ -1,5 +1,5 @@
 // A future for a record's outcome. All records of a batch share one object, to avoid an allocation per record. It
-// always completes, at the latest when the request times out.
+// always completes, at the latest when its partition has stored nothing for the time of a request.
 internal import Synchronization
 
 /// Where a record landed.
@@ -21,16 +21,26 @@ public struct PendingReceipt: Sendable {
     ///   certainly was not.
     public var receipt: RecordReceipt {
         get async throws(ClientError) {
-            let baseOffset = try await batch.result.get()
-            return RecordReceipt(partition: partition, offset: baseOffset.map { $0 + index })
+            let parts = await batch.result
+            let part = parts.last { $0.firstIndex <= index } ?? parts[0]
+            return RecordReceipt(
+                partition: partition, offset: try part.offset.get().map { $0 + index - part.firstIndex })
         }
     }
 }
 
 /// The outcome of one batch.
 final class BatchFate: Sendable {
-    /// The first record's offset, if it is known.
-    typealias Outcome = Result<UInt64?, ClientError>
+    /// The records that were sent together. A batch has several parts if it was too large for its topic.
+    struct Part {
+        /// The position of the first record in the batch.
+        var firstIndex: UInt64 = 0
+        /// The first record's offset, if it is known.
+        var offset: Result<UInt64?, ClientError>
+    }
+
+    /// At least one part, in order.
+    typealias Outcome = [Part]
 
     private struct State {
         var outcome: Outcome?

@@ -2,6 +2,7 @@
 // partition's batches in order to its leader. With the default options a record is stored once and in order, however
 // often the connection breaks. If the outcome is unknown, the receipt says so.
 internal import Glibc
+internal import Records
 internal import Synchronization
 
 /// A producer of records.
@@ -16,9 +17,22 @@ internal import Synchronization
 /// Send from many tasks at a time, or use ``Producer/enqueue(_:to:partition:)``. A single task that awaits each record
 /// sends only one record per round trip.
 public final class Producer: Sendable {
-    private struct Topic {
+    /// What a lookup tells of a topic.
+    private struct Layout {
+        /// 0 if there is no such topic.
         var partitionCount: UInt32
-        /// When the count was fetched. Partitions may have been added since.
+        /// The topic's `max.message.bytes`.
+        var batchBytesMax: Int
+
+        init(_ topic: TopicInfo?) {
+            partitionCount = UInt32(topic?.partitions.count ?? 0)
+            batchBytesMax = topic?.settings.first { $0.name == "max.message.bytes" }.flatMap { Int($0.value) } ?? .max
+        }
+    }
+
+    private struct Topic {
+        var layout: Layout
+        /// When the layout was fetched. Partitions may have been added since.
         var seenAt: ClientClock.Instant
         var chooser: PartitionChooser
         var lanes: [UInt32: ProducerLane] = [:]
@@ -27,7 +41,7 @@ public final class Producer: Sendable {
     private struct State {
         var topics: [String: Topic] = [:]
         /// Lookups in flight. Records share one per topic, because each call takes a stream of the connection.
-        var lookUps: [String: Task<Result<UInt32, ClientError>, Never>] = [:]
+        var lookUps: [String: Task<Result<Layout, ClientError>, Never>] = [:]
         var isFinished = false
     }
 
@@ -118,9 +132,11 @@ public final class Producer: Sendable {
 
     /// An upper bound for the record's encoded size. Throws if the record can't fit into a batch.
     private func byteCount(of record: OutgoingRecord) throws(ClientError) -> Int {
-        // A record has seven numeric fields and each header two, at their longest. 64 is for the batch header.
-        var bytes = 40 + (record.key?.count ?? 0) + (record.value?.count ?? 0)
-        for header in record.headers { bytes += 10 + header.name.utf8.count + (header.value?.count ?? 0) }
+        var bytes = RecordBatch.recordOverheadBytes + (record.key?.count ?? 0) + (record.value?.count ?? 0)
+        for header in record.headers {
+            bytes += RecordBatch.headerOverheadBytes + header.name.utf8.count + (header.value?.count ?? 0)
+        }
+        // 64 is for the batch header.
         guard bytes <= client.options.batchBytesMax - 64 else {
             throw ClientError(
                 .invalid,
@@ -131,15 +147,16 @@ public final class Producer: Sendable {
 
     /// Looks up the topic, which is not known, was seen long ago, or seems to lack the partition.
     private func learnPartitions(of topic: String, including partition: UInt32?) async throws(ClientError) {
-        let known = state.withLock { $0.topics[topic]?.partitionCount }
-        let count: UInt32
+        let known = state.withLock { $0.topics[topic]?.layout }
+        let layout: Layout
         do throws(ClientError) {
-            count = try await lookUp(topic).value.get()
+            layout = try await lookUp(topic).value.get()
         } catch {
-            // Keep using the cached count while the cluster is unavailable.
-            guard let known, partition ?? 0 < known, error.code == .unavailable else { throw error }
-            count = known
+            // Keep using the cached layout while the cluster is unavailable.
+            guard let known, partition ?? 0 < known.partitionCount, error.code == .unavailable else { throw error }
+            layout = known
         }
+        let count = layout.partitionCount
         guard count > 0 else { throw ClientError(.unknownTopic, "there is no topic '\(topic)'; create it first") }
         guard partition ?? 0 < count else {
             throw ClientError(
@@ -149,19 +166,23 @@ public final class Producer: Sendable {
         state.withLock { state in
             let chooser = state.topics[topic]?.chooser ?? PartitionChooser(options.partitioner)
             let lanes = state.topics[topic]?.lanes ?? [:]
-            state.topics[topic] = Topic(partitionCount: count, seenAt: client.clock.now, chooser: chooser, lanes: lanes)
+            for lane in lanes.values { lane.limit(batchBytes: layout.batchBytesMax) }
+            state.topics[topic] = Topic(layout: layout, seenAt: client.clock.now, chooser: chooser, lanes: lanes)
         }
     }
 
-    /// Fetches the topic's partition count, or joins the lookup in flight.
-    private func lookUp(_ topic: String) -> Task<Result<UInt32, ClientError>, Never> {
+    /// Fetches the topic's layout, or joins the lookup in flight. An old count would send keys to the wrong partitions.
+    private func lookUp(_ topic: String) -> Task<Result<Layout, ClientError>, Never> {
         state.withLock { state in
             if let underWay = state.lookUps[topic] { return underWay }
-            let lookUp = Task { () async -> Result<UInt32, ClientError> in
-                let result: Result<UInt32, ClientError>
+            // With a cached layout to fall back on, records wait for one attempt only.
+            let isKnown = state.topics[topic] != nil
+            let deadline = client.clock.now + client.attemptTime(until: client.newDeadline, isRepeatable: isKnown)
+            let lookUp = Task { () async -> Result<Layout, ClientError> in
+                let result: Result<Layout, ClientError>
                 do throws(ClientError) {
-                    let found = try await client.topics([topic]).first { $0.name == topic }
-                    result = .success(UInt32(found?.partitions.count ?? 0))
+                    let source: StrataClient.TopicSource = isKnown ? .controller : .controllerIfPossible
+                    result = .success(Layout(try await client.topic(topic, from: source, until: deadline)))
                 } catch {
                     result = .failure(error)
                 }
@@ -181,7 +202,7 @@ public final class Producer: Sendable {
             guard let place = state.topics.index(forKey: topic), state.topics.values[place].seenAt > oldest else {
                 return .unknown
             }
-            let count = state.topics.values[place].partitionCount
+            let count = state.topics.values[place].layout.partitionCount
             if let partition, partition >= count { return .unknown }
             let number =
                 partition
@@ -189,6 +210,7 @@ public final class Producer: Sendable {
             if let lane = state.topics.values[place].lanes[number] { return .lane(lane) }
             let lane = ProducerLane(
                 client, topic: topic, partition: number, options: options, buffer: buffer, identities: identities)
+            lane.limit(batchBytes: state.topics.values[place].layout.batchBytesMax)
             state.topics.values[place].lanes[number] = lane
             newLane.yield(lane)
             return .lane(lane)

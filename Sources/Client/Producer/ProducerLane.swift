@@ -1,5 +1,6 @@
 // Collects one partition's records in batches and sends one batch at a time, until it has an outcome. This keeps the
-// records in order, and lets batches grow while the broker is busy.
+// records in order, and lets batches grow while the broker is busy. A batch that is too large for the topic is sent in
+// parts.
 internal import Records
 internal import Synchronization
 
@@ -19,6 +20,15 @@ final class ProducerLane: Sendable {
         /// The last one is open.
         var batches: [OpenBatch] = []
         var isFinished = false
+        /// The size at which a batch is full.
+        var batchBytes: Int
+    }
+
+    /// What the sending task carries from one batch to the next.
+    private struct Progress {
+        var numbers = BatchNumbers()
+        /// A request's time after the last stored batch. No batch times out in a queue that moves.
+        var deadline: ClientClock.Instant?
     }
 
     private enum Step {
@@ -30,14 +40,14 @@ final class ProducerLane: Sendable {
 
     let partition: UInt32
     private let options: ProducerOptions
-    /// The size at which a batch is full.
-    private let batchBytes: Int
+    /// The size at which a batch is full, unless the topic takes less.
+    private let batchBytesMax: Int
     private let requestTimeout: Duration
     private let clock: ClientClock
     private let buffer: ProducerBuffer
     private let identities: ProducerIdentities
     private let pipeline: PartitionProducer
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     /// Wakes `run()` when there may be a batch to send.
     private let signals: AsyncStream<Void>
     private let signal: AsyncStream<Void>.Continuation
@@ -50,11 +60,17 @@ final class ProducerLane: Sendable {
         self.options = options
         self.buffer = buffer
         self.identities = identities
-        batchBytes = min(options.batchBytes, client.options.batchBytesMax)
+        batchBytesMax = min(options.batchBytes, client.options.batchBytesMax)
+        state = Mutex(State(batchBytes: batchBytesMax))
         requestTimeout = client.options.requestTimeout
         clock = client.clock
         pipeline = PartitionProducer(client, topic: topic, partition: partition, acks: options.acks, batchesMax: 1)
         (signals, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    }
+
+    /// Follows the topic's `max.message.bytes`.
+    func limit(batchBytes: Int) {
+        state.withLock { $0.batchBytes = min(batchBytes, batchBytesMax) }
     }
 
     /// Takes a record for which the buffer has room.
@@ -62,6 +78,7 @@ final class ProducerLane: Sendable {
     func append(_ record: OutgoingRecord, timestamp: Int64, bytes: Int) -> PendingReceipt? {
         let (receipt, isNew) = state.withLock { state -> (PendingReceipt?, Bool) in
             if state.isFinished { return (nil, false) }
+            let batchBytes = state.batchBytes
             let isFull = state.batches.last.map { $0.records.byteCount + bytes > batchBytes } ?? true
             if isFull {
                 let now = clock.now
@@ -91,13 +108,13 @@ final class ProducerLane: Sendable {
     func run() async {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.pipeline.run() }
-            var numbers = BatchNumbers()
+            var progress = Progress()
             var signals = signals.makeAsyncIterator()
             loop: while !Task.isCancelled {
                 // Let the senders that the last batch resumed add their next records to this batch.
                 await Task.yield()
                 switch nextStep() {
-                case .send(let batch): await deliver(batch, &numbers)
+                case .send(let batch): await deliver(batch, &progress)
                 case .linger(let end):
                     group.addTask {
                         try? await self.clock.sleep(until: end)
@@ -122,7 +139,7 @@ final class ProducerLane: Sendable {
             return state.batches
         }
         let error = ClientError(.closed, "the producer was cancelled before the record was sent")
-        for batch in left { settle(batch, .failure(error)) }
+        for batch in left { settle(batch, [BatchFate.Part(offset: .failure(error))]) }
     }
 
     private func nextStep() -> Step {
@@ -138,24 +155,48 @@ final class ProducerLane: Sendable {
         batch.fate.settle(outcome)
     }
 
-    private func deliver(_ batch: OpenBatch, _ numbers: inout BatchNumbers) async {
-        do throws(ClientError) {
-            let receipt = try await write(batch, &numbers)
-            settle(batch, .success(options.acks == .none ? nil : receipt.baseOffset))
-        } catch {
-            settle(batch, .failure(error))
+    private func deliver(_ batch: OpenBatch, _ progress: inout Progress) async {
+        var parts: BatchFate.Outcome = []
+        var firstIndex: UInt64 = 0
+        // In reverse order.
+        var unsent = [batch.records]
+        while let records = unsent.popLast() {
+            let limit = state.withLock { $0.batchBytes }
+            if records.count > 1, records.byteCount > limit, let smaller = try? records.split(bytesMax: limit) {
+                unsent += smaller.reversed()
+                continue
+            }
+            do throws(ClientError) {
+                let deadline = max(batch.deadline, progress.deadline ?? batch.deadline)
+                let receipt = try await write(records, until: deadline, &progress.numbers)
+                progress.deadline = clock.now + requestTimeout
+                parts.append(
+                    .init(firstIndex: firstIndex, offset: .success(options.acks == .none ? nil : receipt.baseOffset)))
+            } catch {
+                // The topic's limit was lowered. The batch was not stored, so its first part gets its sequence.
+                if error.isTooLarge, records.count > 1, records.byteCount <= limit {
+                    self.limit(batchBytes: records.byteCount / 2)
+                    unsent.append(records)
+                    continue
+                }
+                parts.append(.init(firstIndex: firstIndex, offset: .failure(error)))
+            }
+            firstIndex += UInt64(records.count)
         }
+        settle(batch, parts)
     }
 
-    private func write(_ batch: OpenBatch, _ numbers: inout BatchNumbers) async throws(ClientError) -> BatchReceipt {
+    private func write(
+        _ records: RecordBatch, until deadline: ClientClock.Instant, _ numbers: inout BatchNumbers
+    ) async throws(ClientError) -> BatchReceipt {
         var hasNewNumbers = false
         while true {
-            try await numbers.prepare(identities, until: batch.deadline)
-            let bytes = batch.records.encoded(producer: numbers.producer, codec: options.compression.codec)
-            let result = await pipeline.write(bytes, isNumbered: numbers.isNumbered, until: batch.deadline)
+            try await numbers.prepare(identities, until: deadline)
+            let bytes = records.encoded(producer: numbers.producer, codec: options.compression.codec)
+            let result = await pipeline.write(bytes, isNumbered: numbers.isNumbered, until: deadline)
             do throws(ClientError) {
                 let receipt = try result.get()
-                numbers.stored(batch.records.count)
+                numbers.stored(records.count)
                 return receipt
             } catch {
                 if error.code == .unknown || error.code == .sessionExpired || error.isRefusal { numbers.spend() }
@@ -164,6 +205,30 @@ final class ProducerLane: Sendable {
                 hasNewNumbers = true
             }
         }
+    }
+}
+
+extension RecordBatch {
+    /// An upper bound for the encoded bytes of a record's seven numeric fields.
+    static let recordOverheadBytes = 40
+    /// The same for the two of a header.
+    static let headerOverheadBytes = 10
+
+    /// Divides the records among batches of at most `bytesMax`, in order. A larger record gets its own batch.
+    fileprivate func split(bytesMax: Int) throws(RecordsError) -> [RecordBatch] {
+        var batches: [RecordBatch] = []
+        var reader = try RecordBatchView(validating: encoded()).reader()
+        while let record = try reader.next() {
+            var bytes = Self.recordOverheadBytes + (record.key?.count ?? 0) + (record.value?.count ?? 0)
+            for header in record.headers {
+                bytes += Self.headerOverheadBytes + header.key.utf8.count + (header.value?.count ?? 0)
+            }
+            if batches.last.map({ $0.byteCount + bytes > bytesMax }) ?? true { batches.append(RecordBatch()) }
+            batches[batches.count - 1].append(
+                key: record.key.map(Array.init), value: record.value.map(Array.init), headers: record.headers,
+                timestamp: record.timestamp)
+        }
+        return batches
     }
 }
 

@@ -14,8 +14,8 @@ public struct ProducerOptions: Hashable, Sendable {
     public var partitioner: Partitioner = .keyHash
     /// The codec for batches, which the broker stores as sent. A batch that would not shrink stays uncompressed.
     public var compression: Compression = .none
-    /// The size at which a batch is full, capped at ``ClientOptions/batchBytesMax``.
-    /// A larger record gets its own batch.
+    /// The size at which a batch is full, capped at ``ClientOptions/batchBytesMax`` and at the topic's
+    /// `max.message.bytes`. A larger record gets its own batch.
     public var batchBytes = 256 * 1024
     /// How long a batch that is not full waits for more records. While one batch of a partition is under way the next
     /// one fills up anyway, so 0 makes large batches under load and small ones without it.

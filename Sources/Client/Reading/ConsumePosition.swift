@@ -12,9 +12,13 @@ final class ConsumePosition: Sendable {
         var partitionID: UInt64 = 0
     }
     private let state: Mutex<State>
+    private let onStream: (@Sendable (UInt64) -> Void)?
 
-    /// - Parameter partitionID: the id from an earlier read; 0 accepts any partition with the name.
-    init(_ start: ConsumeStart, of partitionID: UInt64 = 0) {
+    /// - Parameters:
+    ///   - partitionID: the id from an earlier read; 0 accepts any partition with the name.
+    ///   - onStream: receives the offset at which each stream begins.
+    init(_ start: ConsumeStart, of partitionID: UInt64 = 0, onStream: (@Sendable (UInt64) -> Void)? = nil) {
+        self.onStream = onStream
         state = Mutex(State(start: start, partitionID: partitionID))
     }
 
@@ -46,6 +50,7 @@ final class ConsumePosition: Sendable {
             state.start = .offset(offset)
             state.goal = highWatermark
         }
+        onStream?(offset)
     }
 
     /// The stream delivered something.

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// How a topic is read.
 public struct ReadOptions: Hashable, Sendable {
-    /// Whether the read waits for new records at the end. A read of all partitions then looks for new ones every 30 s.
+    /// Whether the read waits for new records at the end. A read of all partitions then looks for new ones every 5 s.
     public var follows = true
     /// Whether followers may serve committed records. This takes load off the leaders, but adds a little latency.
     public var allowsFollowers = false
@@ -129,7 +129,7 @@ struct ReadPlan: Sendable {
     var position: ConsumePosition?
 
     /// The time between two checks for new partitions.
-    private static let discoveryInterval = Duration.seconds(30)
+    private static let discoveryInterval = Duration.seconds(5)
     /// The most records in one chunk.
     private static let chunkRecords = 1024
     private static let chunkBytes = 256 * 1024
@@ -140,14 +140,16 @@ struct ReadPlan: Sendable {
     func run(into feed: RecordFeed) async {
         await withDiscardingTaskGroup { group in
             do throws(ClientError) {
-                var count = try await partitionCount()
+                // A read that follows finds missing partitions later. One that ends must know them all.
+                let mayLag = options.follows || options.allowsFollowers
+                var count = try await partitionCount(from: mayLag ? .anyNode : .controllerIfPossible)
                 for (partition, start) in starts ?? Dictionary(uniqueKeysWithValues: (0..<count).map { ($0, start) }) {
                     group.addTask { await read(partition, from: start, into: feed) }
                 }
                 guard starts == nil, options.follows else { return }
                 while !feed.isOver, (try? await client.clock.sleep(for: Self.discoveryInterval)) != nil {
                     // Ignore errors: the fetching tasks report an unavailable cluster.
-                    guard let now = try? await partitionCount(), now > count else { continue }
+                    guard let now = try? await partitionCount(from: .controller), now > count else { continue }
                     for partition in count..<now {
                         group.addTask { await read(partition, from: .earliest, into: feed) }
                     }
@@ -161,9 +163,9 @@ struct ReadPlan: Sendable {
     }
 
     /// The topic's partition count; 0 if `starts` lists the partitions.
-    private func partitionCount() async throws(ClientError) -> UInt32 {
+    private func partitionCount(from source: StrataClient.TopicSource) async throws(ClientError) -> UInt32 {
         if starts != nil { return 0 }
-        guard let found = try await client.topics([topic]).first(where: { $0.name == topic }) else {
+        guard let found = try await client.topic(topic, from: source, until: client.newDeadline) else {
             throw ClientError(.unknownTopic, "there is no topic '\(topic)'; create it first")
         }
         return UInt32(found.partitions.count)
@@ -178,8 +180,8 @@ struct ReadPlan: Sendable {
         } catch let error as ClientError {
             feed.finish(error)
         } catch {
-            // Cancelled: nobody reads any more.
-            feed.finish(nil)
+            // Only a cancelled read may end as if it were complete.
+            feed.finish(Task.isCancelled ? nil : ClientError(.unavailable, "\(topic)-\(partition): \(error)"))
         }
     }
 

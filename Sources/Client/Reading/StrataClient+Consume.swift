@@ -138,6 +138,7 @@ extension StrataClient {
         var earlier: ClientError?
         // With follower reads, the first stream may go to any server. If it delivers nothing, ask the leader.
         var isNearby = options.allowsFollowers
+        var hasDoubtedEnd = false
         while true {
             try Task.checkCancellation()
             let address: String
@@ -147,7 +148,7 @@ extension StrataClient {
                     position.advance(to: try await endOffset(topic, partition, until: deadline))
                 }
                 address =
-                    isNearby ? anyEndpoint() : try await leader(topic, partition, until: deadline) ?? anyEndpoint()
+                    isNearby ? servers.next() : try await leader(topic, partition, until: deadline) ?? servers.next()
             } catch {
                 // The error of the broken stream is more informative than "unavailable".
                 throw error.code == .unavailable ? earlier ?? error : error
@@ -165,6 +166,18 @@ extension StrataClient {
             } catch let error as RPCError {
                 if error.code == .cancelled { try Task.checkCancellation() }
                 failure = try readFailure(error, topic, partition, address)
+                if routing.leader(topic, partition) == nil { servers.avoid(address, afterAttemptSince: begun) }
+            }
+            if position.hasDelivered || failure.code != .offsetOutOfRange { hasDoubtedEnd = false }
+            if failure.code == .offsetOutOfRange {
+                // A deposed leader takes its own end for the partition's. So read again, where the controller says.
+                guard !hasDoubtedEnd, failure.nextOffset ?? .max < position.offset else { throw failure }
+                hasDoubtedEnd = true
+                isNearby = false
+                servers.avoid(address, afterAttemptSince: clock.now)
+                _ = try await self.topic(topic, from: .controllerIfPossible, until: newDeadline)
+                deadline = newDeadline
+                continue
             }
             isNearby = options.allowsFollowers && position.hasDelivered
             if position.hasDelivered || clock.now - begun > self.options.attemptTimeout {
@@ -192,7 +205,8 @@ extension StrataClient {
             var failure = ClientError(error.code == .dataLoss ? .corruptBatch : .offsetOutOfRange, text)
             failure.nextOffset = error.metadata[stringValues: "strata-next-offset"].first { _ in true }.flatMap(
                 UInt64.init)
-            throw failure
+            guard error.code == .outOfRange else { throw failure }
+            return failure
         default:
             let leader = error.metadata[stringValues: StrataClient.leaderKey].first { _ in true }
             routing.learn(topic, partition, leader)

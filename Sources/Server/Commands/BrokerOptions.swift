@@ -36,8 +36,9 @@ struct BrokerOptions: ParsableArguments {
         let addresses = try addresses()
         let names = addresses.map(\.description)
         var options = try security.clientOptions()
-        try await EndpointProbe.check(addresses, tls: options.tls)
-        options.requestTimeout = Self.patience
+        let lookupTime = try await EndpointProbe.check(addresses, tls: options.tls)
+        // The names of the leaders may be as slow to look up as the endpoint's.
+        options.requestTimeout = Self.patience + lookupTime
         do {
             let client = try StrataClient(endpoints: names, options: options)
             let result: Result<Value, any Error>
@@ -80,7 +81,8 @@ extension CommandError {
         switch error.code {
         case .unavailable: self = .notServed(by: endpoints, "\(error)")
         case .unknown:
-            self = .failed("\(error); the request may have been carried out, so look before you repeat it")
+            let doubt = error.description.hasSuffix("carried out") ? "" : "; the request may have been carried out"
+            self = .failed("\(error)\(doubt), so look before you repeat it")
         case .unauthenticated: self = .failed("\(error); \(SecurityOptions.credentialsAdvice)")
         case .corruptBatch:
             let next = error.nextOffset.map { "; read on with --offset \($0)" } ?? ""

@@ -13,18 +13,18 @@ package struct ClusterCommand: AsyncParsableCommand {
         defaultSubcommand: Status.self)
 
     struct Options: ParsableArguments {
-        @Option(help: "HTTP address of any node: host:port, or :port for loopback.")
+        @Option(help: "HTTP address of any node: host:port, or :port for loopback. Several: write commas.")
         var endpoint = "127.0.0.1:8080"
         @OptionGroup(title: "Security") var security: SecurityOptions
 
         func get<Answer: Decodable & Sendable>(_ path: String) async throws -> Answer {
-            try await HTTPCall(endpoint: endpoint, security: security).send("GET", path, body: nil)
+            try await HTTPCall.toAny(of: endpoint, security: security).send("GET", path, body: nil)
         }
 
         func change(
             _ method: String, _ path: String, query: String = "", _ body: (any Encodable)? = nil
         ) async throws -> ChangeAnswer {
-            try await HTTPCall(endpoint: endpoint, security: security).send(
+            try await HTTPCall.toAny(of: endpoint, security: security).send(
                 method, path, query: query, body: try body.map { try JSONEncoder().encode($0) })
         }
     }

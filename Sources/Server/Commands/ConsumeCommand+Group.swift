@@ -34,6 +34,7 @@ extension ConsumeCommand {
         options.clientID = "consume"
         do {
             try await client.withConsumer(group: group, topics: [topic], options: options) { consumer in
+                async let _: Void = Self.warn(of: consumer)
                 var printed: UInt64 = 0
                 for try await record in consumer {
                     _ = try output.append { format.write(record.record, of: record.topic, to: &$0) }
@@ -44,6 +45,20 @@ extension ConsumeCommand {
                 }
             }
         } catch is NobodyReads {}
+    }
+
+    /// Says on standard error why nothing comes, when an outage begins or grows.
+    private static func warn(of consumer: Consumer) async {
+        var (seconds, count) = (0, 0)
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let problems = consumer.problems
+            seconds = problems.isEmpty ? 0 : seconds + 1
+            if problems.isEmpty { count = 0 }
+            // A problem that passes at once, such as a deleted topic, is not worth a line.
+            guard seconds > 2, problems.count > count, let first = problems.first else { continue }
+            count = problems.count
+            StandardError.write("Server: \(first)\(count > 1 ? " (and \(count - 1) more)" : ""); still trying\n")
+        }
     }
 
     /// The reader has closed the output, as `head` does.

@@ -9,7 +9,8 @@ package struct ConsumeCommand: AsyncParsableCommand {
         commandName: "consume", abstract: "Prints the messages of a topic, one a line, and waits for more.",
         discussion: """
             Without --from-beginning, --offset or --timestamp it begins after the last message. Messages of one \
-            partition come in order; those of several partitions are mixed.
+            partition come in order; those of several partitions are mixed. A group that has read the topic before \
+            goes on where it was.
             """)
 
     @Option(help: "The topic.")

@@ -15,17 +15,19 @@ enum EndpointProbe {
 
     /// Returns as soon as an address accepts a connection. Without `tls`, it must also answer in HTTP/2 or stay silent,
     /// as a busy server may.
+    /// - Returns: how long the lookup of that address's name took.
     /// - Throws: `CommandError` with the reason, if no address did so in time.
-    static func check(_ addresses: [ListenAddress], tls: ClientTLS? = nil) async throws(CommandError) {
-        let deadline = ContinuousClock.now + patience
-        let (answers, answer) = AsyncStream<String?>.makeStream()
+    static func check(
+        _ addresses: [ListenAddress], tls: ClientTLS? = nil, names: HostNames = .shared
+    ) async throws(CommandError) -> Duration {
+        let (answers, answer) = AsyncStream<(problem: String?, lookupTime: Duration)>.makeStream()
         // The tasks aren't awaited: one address that answers is enough.
         for address in addresses {
-            Task.detached { answer.yield(await Self.lastingProblem(with: address, tls: tls, until: deadline)) }
+            Task.detached { answer.yield(await Self.lastingProblem(with: address, tls: tls, names: names)) }
         }
         var reason = "no answer"
-        for await problem in answers.prefix(addresses.count) {
-            guard let problem else { return }
+        for await (problem, lookupTime) in answers.prefix(addresses.count) {
+            guard let problem else { return lookupTime }
             if reason != notGRPC { reason = problem }
         }
         if tls == nil {
@@ -36,26 +38,41 @@ enum EndpointProbe {
         throw .notServed(by: addresses.map(\.description), reason)
     }
 
-    /// Probes an address until the deadline, and returns nil as soon as an attempt succeeds.
+    /// Looks up an address's name, and then probes it for `patience`. The problem is nil if an attempt succeeds.
     ///
     /// Gives up only after two or more finished attempts, because a stall of this process can use up the whole time.
     private static func lastingProblem(
-        with address: ListenAddress, tls: ClientTLS?, until deadline: ContinuousClock.Instant
-    ) async -> String? {
-        guard var reason = await problem(with: address, tls: tls) else { return nil }
-        repeat {
-            try? await Task.sleep(for: pause)
-            guard let next = await problem(with: address, tls: tls) else { return nil }
-            if reason != notGRPC { reason = next }
-        } while ContinuousClock.now + pause < deadline
-        return reason
+        with address: ListenAddress, tls: ClientTLS?, names: HostNames
+    ) async -> (problem: String?, lookupTime: Duration) {
+        let begun = ContinuousClock.now
+        let hosts: [String]
+        do {
+            hosts = try await names.addresses(of: address.host)
+        } catch HostNames.Failure.slow {
+            return ("the lookup of the name \(address.host) gets no answer", .zero)
+        } catch {
+            return ("the name \(address.host) is not known", .zero)
+        }
+        let found = ContinuousClock.now
+        var (reason, attempts) = ("", 0)
+        while attempts < 2 || .now + pause < found + patience {
+            if attempts > 0 { try? await Task.sleep(for: pause) }
+            attempts += 1
+            for host in hosts {
+                guard let next = await problem(with: address, at: host, tls: tls) else {
+                    names.prefer(host, for: address.host)
+                    return (nil, found - begun)
+                }
+                if reason != notGRPC { reason = next }
+            }
+        }
+        return (reason, found - begun)
     }
 
-    /// Why no gRPC server is at the address; nil when one may be. The connect timeout includes the name's lookup.
-    private static func problem(with address: ListenAddress, tls: ClientTLS?) async -> String? {
+    /// Why no gRPC server is at one IP address of an endpoint; nil when one may be.
+    private static func problem(with address: ListenAddress, at host: String, tls: ClientTLS?) async -> String? {
         do {
-            let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .connectTimeout(.milliseconds(400)).connect(host: address.host, port: address.port).get()
+            let channel = try await connect(to: host, port: address.port)
             defer { channel.close(promise: nil) }
             // The client itself says at once why a handshake fails.
             if tls != nil { return nil }
@@ -65,6 +82,12 @@ enum EndpointProbe {
         }
     }
 
+    /// Connects to an IP address.
+    private static func connect(to host: String, port: Int) async throws -> any Channel {
+        try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connectTimeout(.milliseconds(500)).connect(to: SocketAddress(ipAddress: host, port: port)).get()
+    }
+
     /// Whether a listener that has failed a request in plain text begins a TLS handshake. The probe trusts no
     /// authority, so the handshake ends at the server's certificate.
     static func needsTLS(_ address: ListenAddress) async -> Bool {
@@ -72,9 +95,13 @@ enum EndpointProbe {
         configuration.trustRoots = .certificates([])
         configuration.applicationProtocols = ["h2", "http/1.1"]
         guard let context = try? NIOSSLContext(configuration: configuration),
-            let channel = try? await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .connectTimeout(.milliseconds(500)).connect(host: address.host, port: address.port).get()
+            let hosts = try? await HostNames.shared.addresses(of: address.host)
         else { return false }
+        var connected: (any Channel)?
+        for host in hosts where connected == nil {
+            connected = try? await connect(to: host, port: address.port)
+        }
+        guard let channel = connected else { return false }
         defer { channel.close(promise: nil) }
         let answer = channel.eventLoop.makePromise(of: Bool.self)
         channel.eventLoop.scheduleTask(in: TimeAmount(patience)) { answer.succeed(false) }

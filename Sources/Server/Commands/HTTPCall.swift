@@ -43,8 +43,11 @@ struct HTTPCall {
             if error is HTTPParserError {
                 throw CommandError.failed("what answers at \(address) is not a node's HTTP listener")
             }
+            let isUnsent = error is NIOConnectionError || error as? HTTPClientError == .connectTimeout
+            let doubt =
+                method == "GET" || isUnsent ? "" : "the change may have been made, so look before you repeat it; "
             throw CommandError.failed(
-                "no answer from \(address) (\(EndpointProbe.reason(error, at: address))); "
+                "no answer from \(address) (\(EndpointProbe.reason(error, at: address))); \(doubt)"
                     + "check that a node's --http is there, or give another with --endpoint")
         }
         guard (200..<300).contains(status.code) else {
@@ -77,13 +80,17 @@ struct HTTPCall {
             request.headers.add(name: "Content-Type", value: "application/json")
             request.body = .bytes(ByteBuffer(bytes: body))
         }
+        // The library looks the name up again, within its time to connect.
+        let begun = ContinuousClock.now
+        _ = try? await HostNames.shared.addresses(of: address.host)
+        let lookupTime = TimeAmount(.now - begun)
         var configuration = HTTPClient.Configuration(
-            timeout: .init(connect: Self.connectTimeout, read: Self.answerTimeout))
+            timeout: .init(connect: Self.connectTimeout + lookupTime, read: Self.answerTimeout))
         configuration.tlsConfiguration = options.tls?.configuration
         configuration.httpVersion = .http1Only
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
-            let response = try await client.execute(request, timeout: Self.answerTimeout)
+            let response = try await client.execute(request, timeout: Self.answerTimeout + lookupTime)
             let body = try await response.body.collect(upTo: Self.answerBytesMax)
             return (response.status, Data(body.readableBytesView))
         }

@@ -42,7 +42,7 @@ package struct ProduceCommand: AsyncParsableCommand {
         parsing: .unconditionalSingleValue, help: "A header of all messages, name=value; repeat the option for more.")
     var header: [HeaderArgument] = []
 
-    @Option(help: "Where messages go: key (by its hash, as Kafka's clients do), round-robin or sticky.")
+    @Option(help: "Where messages go: key (by its hash, as Kafka's Java client does), round-robin or sticky.")
     var partitioner: PartitionerArgument = .key
 
     @Option(help: "How batches are compressed: none, gzip, snappy, lz4 or zstd.")

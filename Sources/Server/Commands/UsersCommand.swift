@@ -179,7 +179,7 @@ package struct UsersCommand: AsyncParsableCommand {
 
         func run() async throws {
             try options.checkSendingSecret()
-            let made: TokenDocument = try await HTTPCall(endpoint: options.endpoint, security: options.security).send(
+            let made: TokenDocument = try await HTTPCall.toAny(of: options.endpoint, security: options.security).send(
                 "POST", "/users/\(checked(name))/tokens", body: JSONEncoder().encode(Body(seconds: seconds)))
             StandardOutput.write(made.token ?? "")
             StandardError.write(line: "made token \(made.id) for \(name); expires: \(expiry(of: made))")
@@ -257,7 +257,8 @@ package struct UsersCommand: AsyncParsableCommand {
 extension ClusterCommand.Options {
     /// A secret in a body follows the rule for credentials: it travels without TLS on loopback only.
     fileprivate func checkSendingSecret() throws {
-        guard try security.clientOptions().tls == nil, try !ListenAddress(parsing: endpoint).isLoopback else { return }
+        let isLocal = try HTTPCall.endpoints(in: endpoint).allSatisfy { try ListenAddress(parsing: $0).isLoopback }
+        guard try security.clientOptions().tls == nil, !isLocal else { return }
         throw CommandError.usage("a password or a token would cross the network in plain text; give --ca-file or --tls")
     }
 }

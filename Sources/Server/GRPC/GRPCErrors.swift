@@ -55,8 +55,9 @@ extension RequestError {
         return Strata_V1_NodeEndpoint(leader)
     }
 
-    /// The failure as a status. UNAVAILABLE and FAILED_PRECONDITION were certainly not applied; after DEADLINE_EXCEEDED
-    /// a write may have been.
+    /// The failure as a status. UNAVAILABLE and FAILED_PRECONDITION with `strata-error` were certainly not applied;
+    /// after DEADLINE_EXCEEDED a write may have been. A client's library also gives UNAVAILABLE for a broken
+    /// connection, but without that metadata.
     var status: RPCError {
         let statusCode: RPCError.Code =
             switch self {
