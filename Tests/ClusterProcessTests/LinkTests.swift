@@ -5,6 +5,7 @@ import LabKit
 import LoadCore
 import StrataClient
 import SuiteTraits
+import Synchronization
 import TestSupport
 import Testing
 
@@ -36,6 +37,38 @@ extension ProcessTests {
             _ = cluster.kill(other)
             try cluster.network.heal()
             try cluster.put("after", at: one)
+        }
+
+        @Test func aReaderLeavesAFollowerThatIsCutOff() async throws {
+            let folder = try TemporaryFolder()
+            let cluster = try EmbeddedCluster.inNamespaces(folder, [])
+            defer { withExtendedLifetime(folder) { cluster.close(keepLogs: false) } }
+            _ = try cluster.waitForLeader(seconds: waitSecondsMax)
+            var options = ClientOptions()
+            options.requestTimeout = .seconds(waitSecondsMax)
+            let writer = try StrataClient(endpoints: cluster.nodes.map { "\($0.grpc)" }, options: options)
+            try await writer.createTopic("t", partitions: 1)
+            func write() async throws {
+                _ = try await writer.withProducer { try await $0.send(OutgoingRecord(value: "v"), to: "t") }
+            }
+            try await write()
+            let leader = try await writer.describeTopics(["t"]).first?.partitions.first?.leader
+            let follower = try #require(cluster.nodes.firstIndex { "\($0.grpc)" != leader })
+            let reader = try StrataClient(endpoints: ["\(cluster.nodes[follower].grpc)"], options: options)
+            var reading = ReadOptions()
+            reading.allowsFollowers = true
+            let offsets = Mutex<[UInt64]>([])
+            let task = Task { [reading] in
+                for try await record in reader.records(of: "t", from: .earliest, options: reading) {
+                    offsets.withLock { $0.append(record.offset) }
+                }
+            }
+            #expect(try await until { offsets.withLock { $0 } == [0] })
+            try cluster.network.isolate(follower, of: 3)
+            try await write()
+            #expect(try await until { offsets.withLock { $0 } == [0, 1] })
+            task.cancel()
+            for client in [reader, writer] { await client.close() }
         }
 
         @Test func aClientReplacesASilentConnection() async throws {

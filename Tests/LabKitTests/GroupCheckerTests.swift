@@ -44,6 +44,18 @@ import Testing
         #expect(violations(["a": [commit(5, 0, 10)], "b": [read(9)]]).isEmpty)
     }
 
+    @Test func everyRecordIsReadBySomebody() {
+        var checker = GroupChecker()
+        checker.add([4, 5].map { GroupEvent(time: $0, kind: .reads(partition: 0, offset: $0)) }, of: "a")
+        checker.add([5, 7].map { GroupEvent(time: $0, kind: .reads(partition: 0, offset: $0)) }, of: "b")
+        #expect(checker.missed(of: [0: [4, 5, 7]]).isEmpty)
+        #expect(
+            checker.missed(of: [0: [4, 5, 6, 7], 1: [0, 1]]) == [
+                "partition 0: 1 records were not read, the first at 6",
+                "partition 1: 2 records were not read, the first at 0",
+            ])
+    }
+
     @Test func linesSurvive() {
         let events =
             owns([7], [1, 2]) + owns([8], []) + [commit(1, 2, 3)] + [

@@ -1,5 +1,6 @@
-// Checks the logs of a consumer group's members for two rules: a partition has one owner at a time, and no committed
-// offset is lost. Each member writes its own log, using the machine's shared clock. The checker never asks the cluster.
+// Checks the logs of a consumer group's members for three rules: a partition has one owner at a time, no committed
+// offset is lost, and no record is missed. Each member writes its own log, using the machine's shared clock. The
+// checker never asks the cluster.
 
 /// Something that a member of a consumer group did or saw. Times are nanoseconds of one clock.
 public struct GroupEvent: Hashable, Sendable {
@@ -123,6 +124,17 @@ public struct GroupChecker: Sendable {
     /// Descriptions of the violations found; empty if the logs are consistent.
     public var violations: [String] {
         claims.keys.sorted().flatMap { sharedTimes(of: $0) } + commits.keys.sorted().flatMap { lostOffsets(of: $0) }
+    }
+
+    /// Describes the records that no member was given; empty if the group has read them all.
+    /// - Parameter written: by partition, the offsets that were acknowledged after the group began to read.
+    package func missed(of written: [UInt32: Set<UInt64>]) -> [String] {
+        written.sorted { $0.key < $1.key }.compactMap { partition, offsets in
+            let missed = offsets.subtracting((reads[partition] ?? []).map(\.offset))
+            return missed.min().map {
+                "partition \(partition): \(missed.count) records were not read, the first at \($0)"
+            }
+        }
     }
 
     private func sharedTimes(of partition: UInt32) -> [String] {

@@ -27,6 +27,9 @@ package struct GroupMemberCommand: ParsableCommand, DirectCommand {
     @Option(help: "Milliseconds for which it processes a record.")
     var workMs = 3
 
+    @Flag(help: "Begin at the end of a topic that is new to the group.")
+    var fromLatest = false
+
     package init() {}
 
     /// How often the member logs its assignment.
@@ -39,6 +42,7 @@ package struct GroupMemberCommand: ParsableCommand, DirectCommand {
         options.sessionTimeout = .milliseconds(sessionMs)
         options.rebalanceTimeout = .milliseconds(sessionMs * 2)
         options.commitInterval = .seconds(1)
+        if fromLatest { options.start = .latest }
         let (command, chosen) = (self, options)
         try Blocking.run {
             let client = try StrataClient(endpoints: command.endpoints.split(separator: ",").map(String.init))
