@@ -73,8 +73,8 @@ import Testing
     /// Each batch takes 300 ms of a request's 400, and all were enqueued at time zero.
     @Test func noBatchTimesOutInAQueueThatMoves() async throws {
         let time = ManualClock()
-        let script: @Sendable (Int) -> FakeCluster.Step = { _ in
-            time.advance(by: .milliseconds(300))
+        let script: @Sendable (Int) -> FakeCluster.Step = { call in
+            time.advance(to: .milliseconds(300 * call))
             return .honest
         }
         try await FakeCluster.with(nodes: 1, script: script) { cluster, addresses in

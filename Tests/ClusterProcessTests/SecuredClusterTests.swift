@@ -79,8 +79,8 @@ extension ProcessTests {
                 }
             }
             let lines = [
-                run.usersLine(#"set-role r $'read:key:\xe0*'"#), #"STRATA_RACK=$'\xe0' Server config check"#,
-                #"printf 'strata:\n  rack: \xe0\n' >c.yaml && Server config check --config c.yaml"#,
+                run.usersLine(#"set-role r $'read:key:\xe0*'"#), #"STRATA_RACK=$'\xe0' Server config show"#,
+                #"printf 'strata:\n  rack: \xe0\n' >c.yaml && Server config check c.yaml"#,
             ]
             for line in lines {
                 let result = try run.start(line).wait()
