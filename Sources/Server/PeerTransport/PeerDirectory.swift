@@ -6,6 +6,7 @@ package import Cluster
 package import FrontEndKit
 import Raft
 package import ServerConfig
+package import StrataClient
 import Synchronization
 
 /// Why a peer and this node don't belong together.
@@ -69,7 +70,7 @@ package final class PeerDirectory: Sendable {
     /// The connections to close when a member is removed.
     package let connections = OpenPeerConnections()
     /// The IP addresses of the peers' host names.
-    package let names = PeerNames()
+    package let names = HostNames.shared
     /// The certificates that prove this node's name; nil without TLS.
     let certificates: NodeCertificates?
     private let state: Mutex<State>

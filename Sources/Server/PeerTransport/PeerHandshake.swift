@@ -62,10 +62,10 @@ package struct PeerHandshake: Sendable {
     ///   - isSure: pass false to try a single address too.
     ///   - patience: how long to wait for a name that has never been resolved.
     package func locate(
-        _ address: ListenAddress, isSure: Bool = true, patience: Duration = PeerNames.lookupWaitMax
+        _ address: ListenAddress, isSure: Bool = true, patience: Duration = HostNames.lookupWaitMax
     ) async throws -> ListenAddress {
         let hosts = try await directory.names.addresses(of: address.host, patience: patience)
-        var failure: any Error = PeerNames.Failure.unknown
+        var failure: any Error = HostNames.Failure.unknown
         for host in hosts {
             let located = ListenAddress(host: host, port: address.port)
             do {

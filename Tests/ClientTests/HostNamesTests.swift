@@ -1,13 +1,13 @@
-// Peers' names with a resolver that hangs, fails or changes its answers.
+// Names with a resolver that hangs, fails or changes its answers.
 import Dispatch
 import SuiteTraits
 import Synchronization
 import TestSupport
 import Testing
 
-@testable import PeerNetworking
+@testable import StrataClient
 
-@Suite(.exclusive) struct PeerNamesTests {
+@Suite(.exclusive) struct HostNamesTests {
     private final class Resolver: Sendable {
         let answers = Mutex<[String: [String]]>([:])
         let asked = Mutex<[String]>([])
@@ -15,8 +15,8 @@ import Testing
         let hanging = Mutex<Set<String>>([])
         let release = DispatchSemaphore(value: 0)
 
-        func names(reuse: Duration = .zero, freshWait: Duration = .seconds(waitSecondsMax)) -> PeerNames {
-            PeerNames(timing: PeerNames.Timing(reuse: reuse, freshWait: freshWait)) { [self] host in
+        func names(reuse: Duration = .zero, freshWait: Duration = .seconds(waitSecondsMax)) -> HostNames {
+            HostNames(timing: HostNames.Timing(reuse: reuse, freshWait: freshWait)) { [self] host in
                 let hangs = hanging.withLock { $0.contains(host) }
                 asked.withLock { $0.append(host) }
                 if hangs { release.wait() }
@@ -32,7 +32,7 @@ import Testing
         resolver.hanging.withLock { $0 = ["slow"] }
         let names = resolver.names(reuse: .seconds(3600))
         for _ in 0..<20 {
-            await #expect(throws: PeerNames.Failure.slow) { try await names.addresses(of: "slow", patience: .zero) }
+            await #expect(throws: HostNames.Failure.slow) { try await names.addresses(of: "slow", patience: .zero) }
         }
         #expect(try await names.addresses(of: "quick") == ["10.0.0.2"])
         resolver.release.signal()
@@ -54,7 +54,7 @@ import Testing
 
     @Test func aFailedLookupKeepsTheAddressesAndAGoodOneReplacesThem() async throws {
         let names = resolver.names()
-        await #expect(throws: PeerNames.Failure.unknown) { try await names.addresses(of: "n2") }
+        await #expect(throws: HostNames.Failure.unknown) { try await names.addresses(of: "n2") }
         for (answer, expected) in [(["a", "b"], ["a", "b"]), ([], ["a", "b"]), (["c", "d"], ["c", "d"])] {
             resolver.answers.withLock { $0["n2"] = answer }
             #expect(try await names.addresses(of: "n2") == expected)
@@ -65,13 +65,13 @@ import Testing
 
     @Test func aNameThatFailsAtOnceIsNotAskedAtEveryDial() async {
         let names = resolver.names(reuse: .seconds(3600))
-        for _ in 0..<20 { await #expect(throws: PeerNames.Failure.unknown) { try await names.addresses(of: "gone") } }
+        for _ in 0..<20 { await #expect(throws: HostNames.Failure.unknown) { try await names.addresses(of: "gone") } }
         #expect(resolver.asked.withLock { $0 } == ["gone"])
     }
 
     @Test func anIPAddressNeedsNoLookup() async throws {
         for host in ["127.0.0.1", "::1"] { #expect(try await resolver.names().addresses(of: host) == [host]) }
         #expect(resolver.asked.withLock { $0.isEmpty })
-        #expect(try await PeerNames().addresses(of: "localhost").contains("127.0.0.1"))
+        #expect(try await HostNames().addresses(of: "localhost").contains("127.0.0.1"))
     }
 }
