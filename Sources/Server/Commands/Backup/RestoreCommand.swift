@@ -2,6 +2,7 @@ import AccessControl
 // `Server restore`: makes the data folder of a new cluster's first node out of a backup. It writes only after every
 // file of the backup was read, and a node must never start on an unfinished folder.
 package import ArgumentParser
+import Base
 import Broker
 import Cluster
 import FileIO
@@ -52,11 +53,14 @@ package struct RestoreCommand: ParsableCommand {
 
     /// Says how to start the node.
     private func advice(_ manifest: BackupManifest, hasUsers: Bool, address: ListenAddress) -> String {
-        var line = "Server --id \(id) --address \(address) --data \(data)"
+        var line = "Server --id \(id.shellWord) --address \(address.description.shellWord) --data \(data.shellWord)"
         if manifest.groups.contains(where: { $0.format == StorageEngineKind.hashlog.rawValue }) {
             line += " --engine hashlog"
         }
-        if hasUsers { line += " --tls-certificate \(id).pem --tls-key \(id).key --tls-authority ca.pem" }
+        if hasUsers {
+            line += " --tls-certificate \((id + ".pem").shellWord) --tls-key \((id + ".key").shellWord)"
+            line += " --tls-authority ca.pem"
+        }
         let users = hasUsers ? "it has users, so the node needs its certificate files; " : ""
         return "\(data) holds the cluster as of \(manifest.finished); \(users)start it with: \(line)"
     }
