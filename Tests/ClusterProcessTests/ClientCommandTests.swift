@@ -65,7 +65,7 @@ extension ProcessTests {
             let described = try run("Server topics --describe --topic t AT", at: cluster.nodes)
             let leader = try #require(cluster.nodes.first { described.contains(":\($0.grpc) ") }, "\(described)")
             let nodes = [leader] + cluster.nodes.filter { $0 !== leader }
-            // This reader knows only the node that freezes.
+            // This reader knows only the node that is paused.
             let reader = try Program(
                 Program.server, ["consume", "--topic", "t", "--from-beginning", "--endpoint", ":\(leader.grpc)"],
                 folder: cluster.folder.path, name: "reader")

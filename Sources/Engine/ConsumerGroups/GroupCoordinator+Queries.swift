@@ -235,7 +235,7 @@ extension GroupCoordinator {
     public var groupNames: [String] { groups.keys.sorted() }
 
     /// All groups by name.
-    public var allGroups: [GroupDescription] { groups.keys.sorted().compactMap { group($0) } }
+    public var allGroups: [GroupDescription] { groupNames.compactMap { group($0) } }
 
     /// Describes a group; nil when there is none.
     public func group(_ name: String) -> GroupDescription? {

@@ -122,7 +122,7 @@ public final class Node {
             let command = ControllerCommand.topics(.reached(groups))
             inbox.post(.propose(.controller, Proposal(command)))
         }
-        host.lossObserver = { statuses.noteLoss(of: $0) }
+        host.observeLosses { statuses.noteLoss(of: $0) }
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
         store = try opener.startKeyValue(on: host, initial: founding, clock: clock)
         try registry.note(["controller", "keyvalue"])

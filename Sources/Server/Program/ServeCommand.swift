@@ -72,16 +72,11 @@ struct ServeCommand: AsyncParsableCommand {
         let stack = try await NodeStack(
             configuration: configuration, folder: folder, starts: starts, member: member, fileSystem: fileSystem,
             certificates: certificates, tracer: tracer, logger: logger)
-        if configuration.exposure.isInsecureListen {
-            logger.warning("--insecure-listen: anybody who reaches this node's ports can read and change everything")
-        }
+        Self.warnOfRisks(in: configuration, faultSeed: seed, logger)
         if let found {
             logger.notice(
                 "listens on every address of the machine and tells peers and clients this one; see --advertise",
                 metadata: ["address": "\(found)"])
-        }
-        for fault in configuration.faults {
-            logger.warning("the disk is made to fail, as asked", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
         }
         descriptors.log(to: logger)
         logger.info("starting", metadata: Self.summary(of: configuration, backend))
@@ -94,6 +89,15 @@ struct ServeCommand: AsyncParsableCommand {
             sources: sources, started: settings, node: configuration, level: level, logger: logger)
         try await Self.run([reload] + stack.services, logger: logger)
         logger.info("stopped")
+    }
+
+    private static func warnOfRisks(in configuration: ServerConfiguration, faultSeed seed: UInt64, _ logger: Logger) {
+        if configuration.exposure.isInsecureListen {
+            logger.warning("--insecure-listen: anybody who reaches this node's ports can read and change everything")
+        }
+        for fault in configuration.faults {
+            logger.warning("the disk is made to fail, as asked", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
+        }
     }
 
     private static func summary(of configuration: ServerConfiguration, _ backend: IOBackend) -> Logger.Metadata {

@@ -1,4 +1,4 @@
-// Who a RESP connection belongs to, and which of its commands may run. Each command is screened in the order of arrival.
+// Who a RESP connection belongs to, and which of its commands may run. Commands are screened in the order of arrival.
 // A user's write is checked again when it starts, and a read when it ends. A stranger can only sign in (AUTH, HELLO
 // with AUTH) or QUIT. It lives on its connection's event loop.
 import AccessControl

@@ -207,6 +207,9 @@ extension ClusterHost {
             applied: group.applier.applied, now: now)
     }
 
+    /// Calls `observer` with each peer that is lost from now on.
+    package func observeLosses(_ observer: @escaping (NodeID) -> Void) { lossObserver = observer }
+
     /// Handles the loss of a peer or of the connection to it.
     func lose(_ peer: NodeID) {
         lossObserver(peer)

@@ -49,7 +49,7 @@ public final class ClusterHost {
     /// Called on the host's thread with each desired membership that knows this node, including replayed ones.
     public var membershipObserver: (ClusterMembership) -> Void = { _ in }
     /// Called on the host's thread when a peer falls silent or its connection ends.
-    package var lossObserver: (NodeID) -> Void = { _ in }
+    var lossObserver: (NodeID) -> Void = { _ in }
     // See ``connect(nameOfGroup:reopen:outageObserver:leaderObserver:targetsReached:)``.
     var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
     var reopen: (GroupID, _ damage: String?) -> (@Sendable () -> Void)? = { _, _ in nil }

@@ -67,7 +67,7 @@ struct GroupMembers {
         isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool
     ) -> MembershipStep {
         guard !hasReached(target), target.version >= history.membership(asOf: applied).version else { return .nothing }
-        // A short log is always "nearly" copied. A learner must also have all that came before it, which may be damaged.
+        // A short log is always "nearly" copied. A learner must also have all that came before, which may be damaged.
         let lastChange = min(lastChange, core.lastIndex)
         let step = Self.nextStep(
             from: core.configuration, to: target, leader: core.id, mayRemove: mayRemove, mayAdd: mayAdd, isGone: isGone,
