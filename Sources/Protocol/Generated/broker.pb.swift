@@ -389,7 +389,7 @@ public nonisolated struct Strata_V1_ProduceRequest: Sendable {
   /// Either records, from which the broker builds a batch,
   public var records: [Strata_V1_Record] = []
 
-  /// or one Kafka record batch v2, stored as it is.
+  /// or one Kafka record batch v2, whose records are stored as they are. The broker computes its max timestamp.
   public var recordBatch: Data = Data()
 
   /// Echoed in the response of ProduceStream.
