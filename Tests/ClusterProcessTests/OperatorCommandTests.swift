@@ -1,6 +1,8 @@
 // What an operator sees and may do while a partition's only replica is away. Nothing unknown is shown or stored as
 // zero, the last copy is not given up without --force, and a client's text stays text.
 import Foundation
+import PosixIO
+import SegmentedLog
 import SuiteTraits
 import TestSupport
 import Testing
@@ -96,6 +98,47 @@ extension ProcessTests {
             #expect(try output("cluster remove node3", at: node).contains("keep it running"))
             _ = try holder.program?.wait()
             #expect(try output("consume --topic t --from-beginning --max-messages 1", at: node) == "after\n")
+        }
+
+        @Test func aPartitionContinuesAfterAllItsReplicasLostPower() throws {
+            let cluster = try TestCluster()
+            try cluster.start()
+            let (first, disk) = (cluster.nodes[0], PosixFileSystem())
+            func repair(_ node: TestNode) throws -> ProgramResult {
+                try Program.shell("Server storage repair --accept-loss t-0 --data \(node.name)", folder: node.folder)
+            }
+            func stateFile(of node: TestNode) throws -> String? {
+                let folder = "\(node.folder)/\(node.name)/node/raft/"
+                return try FileManager.default.contentsOfDirectory(atPath: folder)
+                    .first { $0.hasPrefix("t-0@") && $0.hasSuffix(".state") }.map { folder + $0 }
+            }
+            try output("topics create t --replication-factor 3 --set flush=os", at: first)
+            try output("produce --topic t --message before", at: first)
+            try eventually("each node has the partition") {
+                try cluster.nodes.allSatisfy { try stateFile(of: $0) != nil }
+            }
+            for node in cluster.nodes { try node.stopWell() }
+            #expect(try repair(first).status == 1, "a whole replica has no loss to accept")
+
+            // What a node finds after a power loss within a second of its last record.
+            for node in cluster.nodes {
+                let path = try #require(try stateFile(of: node))
+                var record = try #require(try HardStateFile.read(path: path, fileSystem: disk))
+                record.unsyncedIn = 1
+                try HardStateFile.replace(path: path, with: record, fileSystem: disk)
+            }
+            try cluster.start()
+            for node in cluster.nodes {
+                try eventually("\(node.name) notices") { node.log.contains("no vote until it has caught up") }
+            }
+            for node in cluster.nodes.prefix(2) {
+                try node.stopWell()
+                let repaired = try repair(node)
+                try #require(repaired.status == 0 && repaired.output.contains("votes again"), "\(repaired)")
+                try node.start()
+            }
+            try output("produce --topic t --message after", at: first)
+            #expect(try output("consume --topic t --from-beginning --max-messages 1", at: first) == "before\n")
         }
 
         @Test func lagCoversAllPartitionsAndNamesStayText() throws {

@@ -95,6 +95,28 @@ public enum GroupRepair {
         return report
     }
 
+    /// Gives a replica its vote back, if it has none and its topic acknowledges records before they are synced. After a
+    /// power loss on a majority, no replica of such a topic can catch up with another. Returns whether it did so.
+    package static func acceptLoss(
+        ofUnsyncedRecords name: String, founders: [Member], in directory: String, fileSystem: any FileSystem
+    ) throws(NodeError) -> Bool {
+        let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
+        let topic = state.records.first { topic in topic.partitions.indices.contains { "\(topic.name)-\($0)" == name } }
+        guard let topic, topic.settings.flush != .sync else { return false }
+        let stem = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem).stem
+        let path = "\(directory)/node/raft/\(stem).state"
+        do throws(SegmentedLogError) {
+            guard var record = try HardStateFile.read(path: path, fileSystem: fileSystem), record.isRecovering else {
+                return false
+            }
+            record.isRecovering = false
+            try HardStateFile.replace(path: path, with: record, fileSystem: fileSystem)
+            return true
+        } catch {
+            throw .log(error)
+        }
+    }
+
     /// Moves the stored membership to the log's start if its index lies outside the log.
     static func fitMembers(
         _ stem: String, in directory: String, to log: SegmentedLog, _ fileSystem: any FileSystem

@@ -117,7 +117,8 @@ struct StorageRepairCommand: ParsableCommand {
             node of a cluster does better to start with an empty folder and catch up from its peers. With \
             --accept-loss a lone replica that a node refuses goes on with the entries that are left at the front of \
             its log, and the key-value group with what is left of its store and its log; what is damaged is kept \
-            beside it. With --registry the list of the groups that a node holds is written anew.
+            beside it. A replica that lost its vote with unsynced records gets it back. With --registry the list of \
+            the groups that a node holds is written anew.
             """)
 
     @Option(help: "The damaged store's folder.")
@@ -177,7 +178,11 @@ struct StorageRepairCommand: ParsableCommand {
     }
 
     private func accept(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {
-        let report = try repair(name, data, disk)
+        guard let report = try repair(name, data, disk) else {
+            StandardOutput.write("\(name) votes again, with the records that it has")
+            StandardOutput.write("start this node; repair another one only if the partition then has no leader")
+            return
+        }
         if let lost = report.lostFront {
             StandardOutput.write(
                 "LOST: entries \(lost.lowerBound) to \(lost.upperBound) of \(name), "
@@ -193,17 +198,21 @@ struct StorageRepairCommand: ParsableCommand {
     }
 
     /// Repairs a replica that no other node can rebuild, and refuses any other.
-    private func repair(_ name: String, _ data: String, _ disk: PosixFileSystem) throws -> GroupRepair.Report {
+    /// - Returns: nil if the replica lacked only its vote.
+    private func repair(_ name: String, _ data: String, _ disk: PosixFileSystem) throws -> GroupRepair.Report? {
         let voters = try DataFolder.storedVoters(in: data, fileSystem: disk)
         if voters <= 1 {
             return try GroupRepair.acceptLoss(
                 of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)), fileSystem: disk)
         }
-        if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk),
+        if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk) {
+            let founders = cluster.founders
             let report = try GroupRepair.acceptLoss(
-                ofSingleReplica: name, on: member, founders: cluster.founders, in: data, fileSystem: disk)
-        {
-            return report
+                ofSingleReplica: name, on: member, founders: founders, in: data, fileSystem: disk)
+            if let report { return report }
+            if try GroupRepair.acceptLoss(ofUnsyncedRecords: name, founders: founders, in: data, fileSystem: disk) {
+                return nil
+            }
         }
         throw CommandError.failed(
             "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node and it is "
