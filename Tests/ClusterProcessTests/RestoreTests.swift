@@ -129,6 +129,19 @@ extension ProcessTests {
             #expect(again.status == 1 && again.errors.contains("is not empty"), "\(again.errors)")
         }
 
+        @Test(.enabled(if: OwnMounts.allow("mount -t tmpfs tmpfs ."), "needs root for a mount"))
+        func aMountPointIsFilled() throws {
+            let old = try TestNode(name: "old", folder: folder.path)
+            try start(old)
+            defer { try? old.kill() }
+            try old.put("a", "b")
+            try run("Server backup b", at: old)
+            let restore = "'\(Program.server)' restore b --data new && test -f new/node/node.json"
+            let line = OwnMounts.entry("mkdir new && mount -t tmpfs tmpfs new") + ["/bin/bash", "-c", restore]
+            let result = try Program.run(line[0], Array(line.dropFirst()), folder: folder.path)
+            #expect(result.status == 0, "\(result.errors)")
+        }
+
         /// The only replica of `m` is to move to the frozen node. The node that is asked has none.
         @Test func aBackupGoesAroundAFrozenNode() throws {
             let cluster = try TestCluster()

@@ -1,0 +1,40 @@
+// A real node sizes its store and its event loops by its settings, or else by its control group.
+import Foundation
+import SuiteTraits
+import TestSupport
+import Testing
+
+extension ProcessTests {
+    @Suite(.exclusive) struct ResourceTests {
+        /// Hides the control groups behind files that name 256 MiB and one processor. No real limit changes.
+        private static let falseLimits = """
+            groups=$(findmnt -nf -t cgroup2 -o TARGET) && mount -t tmpfs tmpfs "$groups" &&
+            echo 268435456 >"$groups/memory.max" && echo 100000 100000 >"$groups/cpu.max"
+            """
+
+        private func expect(_ node: TestNode, storeBytes: Double, threads: Int) throws {
+            try node.put("a", "b")
+            #expect(try node.metric("strata_store_memory_budget_bytes") == storeBytes)
+            let id = try #require(node.program?.identifier)
+            let names = try Program.shell("cat /proc/\(id)/task/*/comm", folder: node.folder).output
+            for group in ["NIO-SGLTN-", "NIO-ELT-"] {
+                #expect(names.split(separator: "\n").count { $0.hasPrefix(group) } == threads, "\(group)")
+            }
+        }
+
+        @Test func theSettingsSizeTheStoreAndTheEventLoops() throws {
+            let cluster = try TestCluster(size: 1)
+            cluster.nodes[0].extraArguments = ["--store-memory", "\(32 << 20)", "--threads", "3"]
+            try cluster.start()
+            try expect(cluster.nodes[0], storeBytes: Double(32 << 20), threads: 3)
+        }
+
+        @Test(.enabled(if: OwnMounts.allow(falseLimits), "needs root and control groups of version 2"))
+        func theDefaultsFollowTheControlGroup() throws {
+            let cluster = try TestCluster(size: 1)
+            cluster.nodes[0].entry = OwnMounts.entry(Self.falseLimits)
+            try cluster.start()
+            try expect(cluster.nodes[0], storeBytes: Double(64 << 20), threads: 1)
+        }
+    }
+}
