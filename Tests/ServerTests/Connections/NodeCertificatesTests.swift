@@ -1,6 +1,7 @@
 // A node reports bad certificates and unsafe listeners at its start. A reload never replaces good files with bad ones.
 import ArgumentParser
 import Crypto
+import CryptoExtras
 import Foundation
 import SuiteTraits
 import SwiftASN1
@@ -56,12 +57,15 @@ import X509
         let line = ["--tls-certificate", files.certificate, "--tls-key", files.key, "--tls-authority", files.authority]
         let configuration = try NodeOptions.parse(line).sources(environment: [:]).effective().configuration()
         let usual = Certificate.PrivateKey(P256.Signing.PrivateKey())
+        let rsa = Certificate.PrivateKey(try _RSA.Signing.PrivateKey(keySize: .bits2048))
         let unknown = Certificate.Extension(oid: [1, 3, 6, 1, 4, 1, 32473, 1], critical: true, value: [5, 0])
         let cases: [(Certificate.PrivateKey, Certificate.Extensions, String)] = [
             (.init(Curve25519.Signing.PrivateKey()), .init(), "Ed25519"),
             (.init(P521.Signing.PrivateKey()), .init(), "P-521"),
             (usual, try .init { KeyUsage(keyEncipherment: true) }, "digitalSignature"),
             (usual, try .init { try ExtendedKeyUsage([.serverAuth]) }, "clientAuth"),
+            // The TLS library loads this one, and refuses it only in a handshake.
+            (rsa, try .init { KeyUsage(keyEncipherment: true) }, "digitalSignature"),
             (usual, try .init([unknown]), "trial handshake"),
         ]
         for (key, extensions, words) in cases {
