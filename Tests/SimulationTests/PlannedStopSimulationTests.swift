@@ -79,6 +79,19 @@ import Testing
         #expect(run.unknowns() == [])
     }
 
+    /// A real follower that resumes may take a write before it reads that its leader has gone. A simulated one always
+    /// gets the news first, so its writes can't show this.
+    @Test(arguments: seeds, [0, 1])
+    func aLeaderStaysUntilAPausedFollowerKnowsThatItHasHandedOver(seed: UInt64, follower: Int) throws {
+        let run = try Run(seed: seed)
+        run.write(through: run.followers, milliseconds: 30)
+        let paused = run.followers[follower]
+        paused.pausedUntil = run.cluster.world.now + 60 * Self.millisecond
+        run.terminate(run.leader, writingThrough: run.followers)
+        let status = try #require(paused.node?.statuses.status(of: .keyValue))
+        #expect(status.leader != run.leader.member.id)
+    }
+
     @Test(arguments: seeds)
     func aFollowerStopsOnlyAfterItsForwardedWritesAreAnswered(seed: UInt64) throws {
         let run = try Run(seed: seed)
