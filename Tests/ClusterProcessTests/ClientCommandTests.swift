@@ -58,6 +58,35 @@ extension ProcessTests {
                     + "Server consume --topic t --from-beginning --exit-at-end AT | cmp - lines", at: cluster.nodes)
         }
 
+        @Test func aMemberTakesOverAPartitionWhoseLeaderIsFrozen() throws {
+            let cluster = try TestCluster()
+            try cluster.start()
+            try run("Server produce --topic t --message a AT", at: cluster.nodes)
+            let described = try run("Server topics --describe --topic t AT", at: cluster.nodes)
+            let leader = try #require(cluster.nodes.first { described.contains(":\($0.grpc) ") }, "\(described)")
+            let others = cluster.nodes.filter { $0 !== leader }
+            func member(_ name: String) throws -> Program {
+                let endpoints = (others + [leader]).map { ":\($0.grpc)" }.joined(separator: ",")
+                return try Program(
+                    Program.server,
+                    ["consume", "--topic", "t", "--group", "g", "--from-beginning", "--endpoint", endpoints],
+                    folder: cluster.folder.path, name: name)
+            }
+            let first = try member("first")
+            try eventually("the first member reads: \(first.errors)") { first.output.hasPrefix("a\n") }
+            let second = try member("second")
+            try eventually("both are members") {
+                try run("Server groups list AT", at: others).split(separator: " ").contains("2")
+            }
+            leader.program?.signal(SIGSTOP)
+            first.signal(SIGINT)
+            _ = try first.wait()
+            try eventually("a message is written") {
+                try !run("Server produce --topic t --message b AT", at: others).isEmpty
+            }
+            try eventually("the second member reads on: \(second.errors)") { second.output.contains("b\n") }
+        }
+
         @Test func commandsGoOnWithoutAFrozenNode() throws {
             let cluster = try TestCluster()
             try cluster.start()
