@@ -58,9 +58,19 @@ func withTemporaryFolder(_ body: (PosixFileSystem, String) throws -> Void) throw
         }
     }
 
+    /// How many descriptors of this process lead into a folder. Other tests have their own open meanwhile.
+    private func descriptors(into folder: String, _ files: PosixFileSystem) throws -> Int {
+        let name = try #require(folder.split(separator: "/").last)
+        return try files.list("/proc/self/fd").count { number in
+            var target = [CChar](repeating: 0, count: Int(PATH_MAX))
+            let length = max(0, readlink("/proc/self/fd/" + number, &target, target.count))
+            let path = String(decoding: target.prefix(length).map { UInt8(bitPattern: $0) }, as: UTF8.self)
+            return path.split(separator: "/").contains(name)
+        }
+    }
+
     @Test func descriptorsAreClosed() throws {
         try withTemporaryFolder { files, folder in
-            let before = try files.list("/proc/self/fd").count
             for _ in 0..<100 {
                 let file = try files.open(folder + "/file", .createOrOpen)
                 try file.write(bytes: [1], at: 0)
@@ -68,8 +78,9 @@ func withTemporaryFolder(_ body: (PosixFileSystem, String) throws -> Void) throw
                 _ = try? files.open(folder, .read)
                 try files.lock(folder).release()
             }
-            // Other tests run beside this one and may hold a few.
-            #expect(try files.list("/proc/self/fd").count < before + 50)
+            #expect(try descriptors(into: folder, files) == 0)
+            let held = try files.open(folder + "/file", .read)
+            #expect(try withExtendedLifetime(held) { try descriptors(into: folder, files) } == 1)
         }
     }
 }
