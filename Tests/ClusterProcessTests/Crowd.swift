@@ -7,7 +7,6 @@ import Testing
 
 /// The members of one group.
 final class Crowd {
-    private static let sessionSeconds = 1.5
     static let topic = "orders"
     /// Its coordinator is partition 14 of the internal topic: see Docs/Formats/consumer-groups.md.
     private static let group = "billing"
@@ -15,6 +14,7 @@ final class Crowd {
 
     private let client: StrataClient
     private let folder: String
+    private let sessionSeconds: Double
     private let memberArguments: [String]
     private let logs: () -> String
     private var partitions: UInt32
@@ -23,14 +23,17 @@ final class Crowd {
     private var living: [Program] = []
     private var all: [(name: String, program: Program)] = []
 
-    /// - Parameter logs: the ends of the nodes' logs, for a failure's message.
+    /// - Parameters:
+    ///   - sessionSeconds: a member gives each of its requests a third of this.
+    ///   - logs: the ends of the nodes' logs, for a failure's message.
     init(
-        _ client: StrataClient, folder: String, partitions: UInt32, memberArguments: [String] = [],
-        logs: @escaping () -> String
+        _ client: StrataClient, folder: String, partitions: UInt32, sessionSeconds: Double = 1.5,
+        memberArguments: [String] = [], logs: @escaping () -> String
     ) {
         self.client = client
         self.folder = folder
         self.partitions = partitions
+        self.sessionSeconds = sessionSeconds
         self.memberArguments = memberArguments
         self.logs = logs
     }
@@ -74,6 +77,12 @@ final class Crowd {
         }
     }
 
+    /// Waits until the group has an offset in each partition.
+    func waitForOffsets() async throws {
+        let areStored = try await until { try await client.committedOffsets(of: Self.group).count == Int(partitions) }
+        try #require(areStored)
+    }
+
     /// Waits until the members have read everything that `write()` wrote.
     func catchUp(_ what: String) throws {
         try eventually("\(what): \(checker.missed(of: written)) \(living.map { Self.newest($0.output) })") {
@@ -96,7 +105,7 @@ final class Crowd {
         let endpoints = client.endpoints.joined(separator: ",")
         let arguments = [
             "group-member", "--endpoints", endpoints, "--group", Self.group, "--topic", Self.topic, "--session-ms",
-            "\(Int(Self.sessionSeconds * 1_000))",
+            "\(Int(sessionSeconds * 1_000))",
         ]
         let program = try Program(Program.loadGen, arguments + memberArguments, folder: folder, name: name)
         living.append(program)

@@ -65,11 +65,13 @@ extension ProcessTests {
             options.requestTimeout = .seconds(waitSecondsMax)
             let client = try StrataClient(endpoints: cluster.nodes.map { "\($0.grpc)" }, options: options)
             let crowd = Crowd(
-                client, folder: folder.path, partitions: 3, memberArguments: ["--from-latest"], logs: cluster.logTails)
+                client, folder: folder.path, partitions: 3, sessionSeconds: 6, memberArguments: ["--from-latest"],
+                logs: cluster.logTails)
             try await crowd.prepare(recordsPerPartition: 5)
             // This member reads nothing. Its successors must begin where it did.
             try crowd.join()
             try crowd.settle("the first member")
+            try await crowd.waitForOffsets()
             try crowd.leave()
             try await crowd.write()
             for _ in 0..<2 { try crowd.join() }
