@@ -304,6 +304,23 @@ import Testing
         #expect(!store.needsBackpressure && store.writeDelayNanoseconds(bytes: 1000) == 0)
     }
 
+    /// No flush runs here, as when the maintenance thread waits for a compaction's sync.
+    @Test func aLateFlushSlowsWritersGentlyWhileThereIsRoom() throws {
+        var options = LSMOptions()
+        options.memtableBytes = 8 << 20
+        let store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), options)
+        var delays: [UInt64] = []
+        for index in 1...1000 where !store.needsBackpressure {
+            var batch = WriteBatch()
+            try batch.put(key: paddedKey(index), value: [UInt8](repeating: 1, count: 1 << 16))
+            _ = try store.apply(batch, at: LogPosition(index: UInt64(index), term: 1))
+            delays.append(store.writeDelayNanoseconds(bytes: 1))
+        }
+        let slowed = delays.dropLast().filter { $0 > 0 }
+        #expect(slowed.count > 100 && slowed == slowed.sorted())
+        #expect(slowed.prefix(50).allSatisfy { $0 <= 32 } && slowed.last ?? 0 > 400)
+    }
+
     @Test func keysInOrderAreMovedNotRewritten() throws {
         let store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), Self.options())
         for index in 1...400 {

@@ -19,20 +19,30 @@ extension LSMStore {
         return rate == 0 ? 0 : UInt64(max(0, bytes)) &* rate >> Self.delayFraction
     }
 
-    /// While a sealed memtable is being flushed, the active one may grow by 1/16 of the bytes flushed so far. At most
+    /// While a sealed memtable is being flushed, the active one may grow by 1/16 of the bytes flushed so far. About
     /// one full memtable is in memory as long as the disk keeps up. Writers within that allowance are not delayed here.
     /// - Parameter filled: bytes in the active memtable.
     func paceOverlap(filled: Int) {
         let allowed = options.memtableBytes / Self.overlapStart + writtenOut.load(ordering: .relaxed) / Self.overlap
         let excess = max(0, filled - allowed)
         // 1 ns per byte for each 4 KiB of excess. This feedback converges on the allowed write rate.
-        let perByte = min(UInt64(excess >> 12) << Self.delayFraction, Self.overlapDelayMax << Self.delayFraction)
-        overlapDelayPerByte.store(perByte, ordering: .relaxed)
+        let perByte = min(UInt64(excess >> 12), Self.overlapDelayLimit(filled: filled, of: options.memtableBytes))
+        overlapDelayPerByte.store(perByte << Self.delayFraction, ordering: .relaxed)
+    }
+
+    /// The most nanoseconds a byte. A flush that is late or slow must not stall a moderate load while there is room, so
+    /// the limit is low until the active memtable is half full, and then rises with it.
+    static func overlapDelayLimit(filled: Int, of capacity: Int) -> UInt64 {
+        let half = max(1, capacity / 2)
+        let beyond = UInt64(min(half, max(0, filled - half)))
+        return overlapDelayGentle + (overlapDelayMax - overlapDelayGentle) * beyond / UInt64(half)
     }
 
     private static var overlap: Int { 16 }
     /// Writers may fill 1/64 of a memtable before the flush starts, because the background thread may be busy.
     private static var overlapStart: Int { 64 }
+    /// Nanoseconds a byte: 32 MB/s.
+    private static var overlapDelayGentle: UInt64 { 32 }
     /// Nanoseconds a byte: 2 MB/s, as under the greatest compaction debt.
     private static var overlapDelayMax: UInt64 { 512 }
 
