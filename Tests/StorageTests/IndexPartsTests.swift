@@ -56,6 +56,28 @@ import Testing
         return probes.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
+    /// A lookup in the cache has no answer until a real read has brought the blocks, and then has the same.
+    @Test(arguments: [64, Int.max]) func aLookupInTheCacheNeverReadsTheFile(indexBytes: Int) throws {
+        let entries = Self.entries(3)
+        let (system, table) = try Self.build(
+            entries, indexBytes: indexBytes, cache: BlockCache(capacity: 1 << 22, blockBytes: 128))
+        var misses = 0
+        for key in Self.probes(entries) {
+            func cached() throws -> [UInt8]?? {
+                let before = system.counters.reads
+                defer { #expect(system.counters.reads == before) }
+                let lookup = try key.withRawBytes { (key) throws(StorageError) in
+                    try table.findInCache(key, hash: keyHash(key), sequence: SkipList.sequenceMax)
+                }
+                return lookup.map { if case .found(let value) = $0 { value } else { nil } }
+            }
+            if try cached() == nil { misses += 1 }
+            let value = try Self.find(table, key)
+            #expect(try cached() == .some(value))
+        }
+        #expect(misses == table.blockCount)
+    }
+
     /// Compares reads, seeks and walks with the sorted array.
     private static func check(_ table: Table, _ entries: [Entry], keepsBlocks: Bool, _ note: String) throws {
         var cursor = RunCursor([table], keepsBlocks: keepsBlocks)

@@ -58,6 +58,12 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// As ``get(_:)-([UInt8])`` without an array for the key.
     func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]?
 
+    /// As ``get(_:)-([UInt8])``, but never waits for the disk, so that an event loop may call it.
+    ///
+    /// `body` gets the value, or nil if there is none. The bytes are valid until it returns; keep it short.
+    /// - Returns: false if only the disk knows the answer; `body` did not run then.
+    func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool
+
     /// Up to `limit` live keys from `from` (included) to `to` (excluded; nil: to the end), ascending, as of one moment.
     func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue]
 
@@ -113,4 +119,11 @@ public protocol KeyValueStore: AnyObject, Sendable {
 
     /// Releases the folder without flushing. Later writes fail.
     func close()
+}
+
+extension KeyValueStore {
+    /// By default, every read needs the disk.
+    public func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        false
+    }
 }

@@ -47,6 +47,11 @@ public final class SwitchableStore: KeyValueStore {
     /// Returns the newest value of a key given as raw bytes, or nil if there is none.
     public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? { try current.get(key) }
 
+    /// Passes the newest value of `key` to `body`, or returns false if that needs the disk.
+    public func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        current.withValueInMemory(of: key, body)
+    }
+
     /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
     public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
         try current.scan(from: from, to: to, limit: limit)

@@ -31,6 +31,19 @@ extension LSMStore {
         }
     }
 
+    /// Passes the newest value of `key` to `body` if memtables, filters and cached blocks suffice to find it.
+    /// - Returns: false if the read needs the disk; `body` did not run then.
+    public func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        let reader = superVersions.enter()
+        defer { superVersions.leave(reader) }
+        let sequence = lastSequence
+        // A damaged block is reported by the read from disk that follows.
+        let isAnswered: Bool? = try? reader.borrow { (view) throws(StorageError) in
+            try view.withValueInMemory(of: key, sequence: sequence, body)
+        }
+        return isAnswered ?? false
+    }
+
     /// The value that a key had at the snapshot's moment.
     public func get(_ key: [UInt8], at snapshot: Snapshot) throws(StorageError) -> [UInt8]? {
         let reader = superVersions.enter()

@@ -98,4 +98,23 @@ final class SuperVersion: @unchecked Sendable {
         value.withUnsafeBytes(body)
         return true
     }
+
+    /// Passes the value, or nil, to `body`.
+    /// - Returns: false if a block is not cached; `body` did not run then.
+    func withValueInMemory(
+        of key: UnsafeRawBufferPointer, sequence: UInt64, _ body: (UnsafeRawBufferPointer?) -> Void
+    ) throws(StorageError) -> Bool {
+        let hash = keyHash(key)
+        switch recent(key, hash: hash, sequence: sequence) {
+        case .found(let value): body(value)
+        case .deleted: body(nil)
+        case .absent:
+            switch try version.findInCache(key, hash: hash, sequence: sequence) {
+            case nil: return false
+            case .found(let value)?: value.withUnsafeBytes { body($0) }
+            case .absent?, .deleted?: body(nil)
+            }
+        }
+        return true
+    }
 }

@@ -235,8 +235,51 @@ final class Table: Sendable {
         guard number < blockCount else { return missing }
         let buffer = try readBlock(number, keeping: true, &walk)
         defer { extendLifetime(buffer) }
-        let view = try view(buffer, block: number)
-        guard let row = view.find(key, hash: hash, trailer: sequence << 8 | 0xff) else { return missing }
+        return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: try view(buffer, block: number))
+    }
+
+    /// As ``find(_:hash:sequence:)``; nil if that would read a block from disk.
+    func findInCache(
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
+    ) throws(StorageError) -> Lookup? {
+        let covered = rangeDeletes?.newest(over: key, upTo: sequence) ?? 0
+        let missing = covered > 0 ? Lookup.deleted : .absent
+        guard filter.value.mayContain(hash) else { return missing }
+        var walk = TableWalk()
+        guard let cache, try holdIfCached(partFor: key, cache, &walk) else { return nil }
+        let number = try firstBlock(for: key, keeping: true, &walk)
+        guard number < blockCount else { return missing }
+        let offset = try handle(number, keeping: true, &walk).offset
+        guard let buffer = cache.pin(table: identity.number, offset: offset) else { return nil }
+        let found = Self.find(
+            key, hash: hash, sequence: sequence, covered: covered, in: try view(buffer, block: number))
+        extendLifetime(buffer)
+        return found
+    }
+
+    /// Makes `walk` hold the part of the index that a search for `key` needs, if any; false if it is not cached.
+    private func holdIfCached(
+        partFor key: UnsafeRawBufferPointer, _ cache: BlockCache, _ walk: inout TableWalk
+    ) throws(StorageError) -> Bool {
+        guard partEnds != nil else { return true }
+        let row = indexView.value.lowerBound(key)
+        guard row < indexView.value.count else { return true }
+        var reader = BufferReader(indexView.value.value(row))
+        guard let handle = BlockHandle(&reader), let pin = cache.pin(table: identity.number, offset: handle.offset)
+        else { return false }
+        try hold(row, keeping: true, &walk)
+        extendLifetime(pin)
+        return true
+    }
+
+    /// - Parameter covered: the sequence of the newest range delete over the key; 0 if there is none.
+    @inline(__always)  // the end of every point read
+    private static func find(
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, covered: UInt64, in view: BlockView
+    ) -> Lookup {
+        guard let row = view.find(key, hash: hash, trailer: sequence << 8 | 0xff) else {
+            return covered > 0 ? .deleted : .absent
+        }
         if view.trailer(row) >> 8 < covered { return .deleted }
         if view.trailer(row) & 0xff == UInt64(OperationKind.delete.rawValue) { return .deleted }
         return .found([UInt8](view.value(row)))

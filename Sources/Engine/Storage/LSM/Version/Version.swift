@@ -57,16 +57,32 @@ final class Version: Sendable {
     func find(
         _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
     ) throws(StorageError) -> Lookup {
+        try search(key) { (table) throws(StorageError) in try table.find(key, hash: hash, sequence: sequence) }
+            ?? .absent
+    }
+
+    /// As ``find(_:hash:sequence:)``; nil if that would read a block from disk.
+    func findInCache(
+        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64
+    ) throws(StorageError) -> Lookup? {
+        try search(key) { (table) throws(StorageError) in try table.findInCache(key, hash: hash, sequence: sequence) }
+    }
+
+    /// Asks the tables that cover `key`, until one answers something other than "absent".
+    @inline(__always)  // keeps the closure out of the point read
+    private func search(
+        _ key: UnsafeRawBufferPointer, _ ask: (Table) throws(StorageError) -> Lookup?
+    ) throws(StorageError) -> Lookup? {
         for table in levels[0] where table.metadata.covers(key) {
-            let found = try table.find(key, hash: hash, sequence: sequence)
-            if case .absent = found { continue }
+            let found = try ask(table)
+            if case .absent? = found { continue }
             return found
         }
         for tables in levels[1...] where !tables.isEmpty {
             let number = tables.partitioningIndex { !$0.metadata.lies(before: key) }
             guard number < tables.count, tables[number].metadata.covers(key) else { continue }
-            let found = try tables[number].find(key, hash: hash, sequence: sequence)
-            if case .absent = found { continue }
+            let found = try ask(tables[number])
+            if case .absent? = found { continue }
             return found
         }
         return .absent
