@@ -1,7 +1,8 @@
 // The key-value service of one node: turns requests into proposals and confirmed reads. Holds no state of its own.
-// Reading the store may touch the disk, so it happens on the executor for blocking work, never on the host's thread.
+// A read that may touch the disk happens on the executor for blocking work, never on the host's thread.
 public import Cluster
 public import Storage
+import Synchronization
 
 /// The key-value service of one node, backed by a Raft group.
 public final class ReplicatedKeyValue: KeyValueService {
@@ -21,24 +22,7 @@ public final class ReplicatedKeyValue: KeyValueService {
         _ write: KeyValueWrite, session: WriteSequence?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
-        if let problem = session?.problem ?? KeyValueLimits.check(write) { return completion(.failure(problem)) }
-        let action: KeyValueCommand.Action
-        switch write {
-        case .increment(let key, let by): action = .increment(key: key, by: by)
-        case .deleteCounting(let keys): action = .deleteCounting(keys: keys)
-        case .put, .delete:
-            var batch = WriteBatch()
-            do throws(StorageError) {
-                try batch.append(write)
-            } catch {
-                return completion(.failure(.invalid(.valueTooLong, "\(error)")))
-            }
-            // A plain write is proposed as a bare batch, which the log and the store use unchanged.
-            guard session != nil else { return propose(batch.bytes, completion) }
-            action = .write(batch)
-        }
-        let command = KeyValueCommand(action: action, session: session)
-        propose(CommandList.encode([command]), requiring: command.requiredLevel, completion)
+        propose(.write(write, session: session), completion)
     }
 
     /// Opens a session without an owner, and completes with its client number.
@@ -50,13 +34,12 @@ public final class ReplicatedKeyValue: KeyValueService {
     public func openSession(
         of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
-        let command = KeyValueCommand(action: owner.map { .openOwnedSession($0) } ?? .openSession)
-        propose(CommandList.encode([command]), requiring: command.requiredLevel, completion)
+        propose(.openSession(owner), completion)
     }
 
     /// Closes a session. Closing an unknown session succeeds.
     public func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        propose(CommandList.encode([KeyValueCommand(action: .closeSession(client: client))]), completion)
+        propose(.closeSession(client: client), completion)
     }
 
     /// Reads a key from the local store once it meets the requested consistency; nil if the key does not exist.
@@ -65,73 +48,118 @@ public final class ReplicatedKeyValue: KeyValueService {
         completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
     ) {
         if let error = KeyValueLimits.check(key: key) { return completion(.failure(error)) }
-        guard let store else {
-            return completion(.failure(.unavailable("keyvalue is out of service on this node; its status says why")))
+        guard let store else { return completion(.failure(Self.outOfService)) }
+        let read: @Sendable (Result<Void, RequestError>) -> Void = { [blocking] confirmation in
+            if case .failure(let error) = confirmation { return completion(.failure(error)) }
+            if !blocking.offer({ completion(store.read(key)) }) { completion(.failure(.tooManyReads)) }
         }
-        let blocking = blocking
-        let read: @Sendable () -> Void = {
-            do throws(StorageError) {
-                completion(.success(try store.get(key)))
-            } catch {
-                completion(.failure(.storage("\(error)")))
-            }
+        if confirmAtOnce(consistency) { read(.success(())) } else { confirm(consistency, reads: 1, completion: read) }
+    }
+
+    private static let outOfService = RequestError.unavailable(
+        "keyvalue is out of service on this node; its status says why")
+
+    private func propose(
+        _ change: KeyValueChange, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        do throws(RequestError) {
+            inbox.post(.propose(.keyValue, Proposal(try WriteRun(change), completion)))
+        } catch {
+            completion(.failure(error))
         }
+    }
+}
+
+extension ReplicatedKeyValue: KeyValueBatchService {
+    package func propose(
+        _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void
+    ) {
+        inbox.post(runs.indices.map { place in Proposal(runs[place]) { completion(place, $0) } }, to: .keyValue)
+    }
+
+    package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
+        if case .stale = consistency { return store != nil }
+        guard inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) else { return false }
+        inbox.counters.reads.add(1, ordering: .relaxed)
+        return true
+    }
+
+    package func confirm(
+        _ consistency: ReadConsistency, reads: Int,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        guard store != nil else { return completion(.failure(Self.outOfService)) }
         let mode: ReadRequest.Mode
         switch consistency {
-        case .stale:
-            if !blocking.offer(read) { completion(.failure(.tooManyReads)) }
-            return
+        case .stale: return completion(.success(()))
         case .linearizable: mode = .confirmed
         case .lease: mode = .lease
         case .bounded(let milliseconds): mode = .heard(within: UInt64(milliseconds) * 1_000_000)
         }
-        inbox.post(
-            .read(
-                .keyValue,
-                ReadRequest(mode) { result in
-                    switch result {
-                    case .success: if !blocking.offer(read) { completion(.failure(.tooManyReads)) }
-                    case .failure(let error): completion(.failure(error))
-                    }
-                }))
+        var request = ReadRequest(mode, completion: completion)
+        request.count = UInt64(reads)
+        inbox.post(.read(.keyValue, request))
     }
 
-    /// Proposes one command, encoded as a write batch or a command list.
-    private func propose(
-        _ payload: [UInt8], requiring level: UInt32 = 0,
-        _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        store?.withValueInMemory(of: key, body) ?? false
+    }
+
+    package func read(
+        _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
-        var proposal = Proposal(payload: payload, operations: 1, completion: completion)
-        proposal.isChecked = true
-        proposal.requiredLevel = level
-        inbox.post(.propose(.keyValue, proposal))
+        guard let store else { return completion(keys.map { _ in .failure(Self.outOfService) }) }
+        let isAccepted = blocking.offer {
+            var results: [Result<[UInt8]?, RequestError>] = []
+            var bytes = 0
+            for key in keys where results.isEmpty || bytes < bytesMax {
+                let result = store.read(key)
+                if case .success(let value?) = result { bytes += value.count }
+                results.append(result)
+            }
+            completion(results)
+        }
+        if !isAccepted { completion(keys.map { _ in .failure(.tooManyReads) }) }
     }
 }
 
-extension WriteBatch {
-    /// A put or a delete.
-    fileprivate mutating func append(_ write: KeyValueWrite) throws(StorageError) {
-        switch write {
-        case .put(let key, let value): try put(key: key, value: value)
-        case .delete(let key): try delete(key: key)
-        case .increment, .deleteCounting: preconditionFailure("it is a command and no plain write")
+extension KeyValueStore {
+    fileprivate func read(_ key: [UInt8]) -> Result<[UInt8]?, RequestError> {
+        do throws(StorageError) {
+            return .success(try get(key))
+        } catch {
+            return .failure(.storage("\(error)"))
         }
+    }
+}
+
+extension Proposal {
+    fileprivate init(_ run: WriteRun, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+        self.init(
+            payload: run.payload, operations: UInt32(run.count), requiredLevel: run.requiredLevel,
+            completion: completion)
+        isChecked = true
     }
 }
 
 extension KeyValueLimits {
     /// Returns an error if the key is empty, too long or reserved, or if the value is too long.
     public static func check(key: [UInt8], value: [UInt8] = []) -> RequestError? {
+        // The buffer is only read during the call.
+        key.withUnsafeBytes { check(key: $0, valueBytes: value.count) }
+    }
+
+    package static func check(key: UnsafeRawBufferPointer, valueBytes: Int) -> RequestError? {
         if key.isEmpty { return .invalid(.emptyKey, "the key is empty; give one of 1 to \(keyBytesMax) bytes") }
         if key.count > keyBytesMax {
             return .invalid(
                 .keyTooLong, "the key has \(key.count) bytes; at most \(keyBytesMax) are allowed")
         }
-        if value.count > valueBytesMax {
+        if valueBytes > valueBytesMax {
             return .invalid(
-                .valueTooLong, "the value has \(value.count) bytes; at most \(valueBytesMax) are allowed")
+                .valueTooLong, "the value has \(valueBytes) bytes; at most \(valueBytesMax) are allowed")
         }
-        if key.starts(with: reservedPrefix) {
+        if key[0] == 0, key.starts(with: reservedPrefix) {
             return .invalid(.reservedKey, "keys that begin with 00 FF \"strata\" 00 are reserved; use another key")
         }
         return nil

@@ -9,14 +9,31 @@ extension Group {
         // them.
         let (byLease, byQuorum) = reads.drain(holdsLease: core.holdsLease)
         if !byLease.isEmpty {
-            HostCounters.add(UInt64(byLease.count), to: context.counters.leaseReads)
+            HostCounters.add(byLease.reduce(0) { $0 + $1.count }, to: context.counters.leaseReads)
             confirm(byLease) { .leaseRead(context: $0) }
         }
         if !byQuorum.isEmpty { confirm(byQuorum) { .readIndex(context: $0) } }
     }
 
     private func confirm(_ requests: [ReadRequest], with input: (UInt64) -> Input) {
-        HostCounters.add(UInt64(requests.count), to: context.counters.reads)
+        HostCounters.add(requests.reduce(0) { $0 + $1.count }, to: context.counters.reads)
         step(input(reads.beginConfirming(requests)))
+    }
+
+    /// Whether this node leads the group without any other member, learners included, and no change is under way.
+    private var leadsAlone: Bool {
+        core.hasCommittedInTerm && core.configurationEntries.isEmpty && core.progress.count == 1
+            && core.progress[0].id == core.id
+    }
+
+    /// Lets other threads read without a confirmation, once all that a former member may have shown is applied here.
+    func allowUnconfirmedReads() {
+        guard id == .keyValue, !isReadUnconfirmed, applier.isCurrent, leadsAlone else { return }
+        setReadUnconfirmed(true)
+    }
+
+    /// Call it after each step, before a message leaves: another member may show an entry before this node applies it.
+    func reviewUnconfirmedReads() {
+        if isReadUnconfirmed, !leadsAlone { setReadUnconfirmed(false) }
     }
 }

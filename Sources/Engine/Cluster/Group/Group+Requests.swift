@@ -22,6 +22,7 @@ extension Group {
 
     /// Answers confirmed reads whose index is applied.
     func serveReads() {
+        allowUnconfirmedReads()
         for request in reads.drainServable(applied: applier.applied) { request.completion(.success(())) }
     }
 
@@ -51,6 +52,7 @@ extension Group {
     ///   - refusal: the error for commands that were not proposed.
     ///   - unknown: the reason given for proposed commands, whose outcome is unknown.
     func failRequests(_ refusal: RequestError, unknown: String) {
+        if isReadUnconfirmed { setReadUnconfirmed(false) }
         proposals.drain().fail(refusal)
         for entry in writes.drain() { entry.fail(.unknown(unknown)) }
         log.giveUp().fail(.unknown(unknown))

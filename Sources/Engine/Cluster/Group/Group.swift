@@ -35,6 +35,8 @@ final class Group {
     private var hasNewLeadership = true
     /// The leader last reported to the operator.
     private var announcedLeader: NodeID?
+    /// See ``HostInbox/holdsKeysAlone``.
+    private(set) var isReadUnconfirmed = false
 
     init(
         id: GroupID, log: LogPipeline, history: MembershipHistory, machine: any StateMachine, core: RaftCore,
@@ -67,6 +69,11 @@ final class Group {
 
     func endWatchingDamage() { isDamageWatched = false }
 
+    func setReadUnconfirmed(_ isAllowed: Bool) {
+        isReadUnconfirmed = isAllowed
+        context.setHoldsKeysAlone(isAllowed)
+    }
+
     /// Feeds one input to the core and carries out its output.
     /// - Parameter frames: the frames of a received append's entries.
     func step(_ input: Input, frames: FrameBatch? = nil) {
@@ -84,6 +91,7 @@ final class Group {
     /// Carries out what the core asked for. Order: entries reach the log in memory before messages that carry them are
     /// encoded, and messages that reveal durable state wait until it is durable.
     func absorb(frames: FrameBatch?) {
+        reviewUnconfirmedReads()
         if ready.needsStorage { store(frames: frames) }
         if !ready.afterDurable.isEmpty {
             for message in log.hold(ready.afterDurable) { send(message) }

@@ -29,5 +29,8 @@ final class HostContext {
     /// See ``HostInbox/followerRoom``.
     var followerRoom: UInt64 { inbox.followerRoom.load(ordering: .relaxed) }
 
+    /// See ``HostInbox/holdsKeysAlone``.
+    func setHoldsKeysAlone(_ isAlone: Bool) { inbox.holdsKeysAlone.store(isAlone, ordering: .sequentiallyConsistent) }
+
     func beginTurn(at time: UInt64) { now = time }
 }

@@ -125,6 +125,9 @@ public final class HostInbox: Sendable {
     public let followerRoom = Atomic<UInt64>(.max)
     /// Extra bytes for groups that have no majority without this node. The host counts them down between disk checks.
     public let followerReserve = Atomic<UInt64>(0)
+    /// This node is the key-value group's only member, and has applied every write that any client has seen. A read
+    /// that finds this true after it has arrived needs no confirmation.
+    package let holdsKeysAlone = Atomic<Bool>(false)
     /// The state of the disk, as reported to operators.
     public var diskRoom: DiskRoom {
         if followerRoom.load(ordering: .relaxed) == 0 { return .full }

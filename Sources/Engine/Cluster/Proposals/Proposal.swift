@@ -66,6 +66,9 @@ public struct Proposal: Sendable {
         self.completion = completion
     }
 
+    /// The commands that wait for this proposal's answer. A duplicate has no operations, and counts as one.
+    var commandCount: Int { max(1, Int(operations)) }
+
     /// Bytes charged in addition to the payload, for the memory of the waiting request.
     static let overheadBytes = 256
 
@@ -135,6 +138,8 @@ struct PendingWrites {
         var index: LogIndex
         var term: Term
         var proposals: [(offset: UInt64, proposal: Proposal)]
+
+        var commandCount: Int { proposals.indices.reduce(0) { $0 + proposals[$1].proposal.commandCount } }
     }
 
     private var entries: [Entry] = []
@@ -148,7 +153,7 @@ struct PendingWrites {
     mutating func append(_ entry: Entry) {
         let isBehind = entries.last.map { $0.index < entry.index } ?? true
         entries.append(entry)
-        count += entry.proposals.count
+        count += entry.commandCount
         if !isBehind { entries.sort { ($0.index, $0.term) < ($1.index, $1.term) } }
     }
 
@@ -157,7 +162,7 @@ struct PendingWrites {
         guard let first = entries.first, first.index <= index else { return [] }
         let drained = Array(entries.prefix { $0.index <= index })
         entries.removeFirst(drained.count)
-        count -= drained.reduce(0) { $0 + $1.proposals.count }
+        count -= drained.reduce(0) { $0 + $1.commandCount }
         return drained
     }
 
@@ -168,7 +173,7 @@ struct PendingWrites {
             expired += entries[position].proposals.map(\.proposal).filter { $0.deadline <= now }
             entries[position].proposals.removeAll { $0.proposal.deadline <= now }
         }
-        count -= expired.count
+        count -= expired.reduce(0) { $0 + $1.commandCount }
         return expired
     }
 }

@@ -18,6 +18,8 @@ public struct ReadRequest: Sendable {
     public var completion: @Sendable (Result<Void, RequestError>) -> Void
     /// Nanoseconds after which the read is given up; never more than the host's own limit.
     public var patience: UInt64
+    /// The reads of clients that share this request, for the counters.
+    package var count: UInt64 = 1
     /// Whether the read retries, possibly with another leader, when its confirmation is lost. Otherwise it fails.
     var asksAgain = true
     private(set) var deadline: UInt64 = 0

@@ -1,0 +1,26 @@
+// The key-value store as the server's request layer sees it: many requests cross each border between threads as one
+// value. Completions run on an engine thread or inside the call, and must not block.
+package import Cluster
+
+/// The replicated key-value store, for a caller that collects requests into batches.
+package protocol KeyValueBatchService: AnyObject, Sendable {
+    /// Proposes runs of writes in their order. `completion` gets each run's position and its first write's answer.
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void)
+
+    /// Confirms one read if that needs no other thread. If it returns false, call ``confirm(_:reads:completion:)``.
+    func confirmAtOnce(_ consistency: ReadConsistency) -> Bool
+
+    /// Completes when the local store is fresh enough for reads that have arrived before this call.
+    func confirm(
+        _ consistency: ReadConsistency, reads: Int,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// Serves a confirmed read from memory. `body` gets the value or nil; the bytes are valid until it returns.
+    /// - Returns: false if the read needs the disk; `body` did not run then.
+    func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool
+
+    /// Serves confirmed reads on a thread that may block. It stops early, but not before the first key, once the values
+    /// have `bytesMax` bytes.
+    func read(
+        _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void)
+}
