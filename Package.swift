@@ -442,7 +442,7 @@ if Context.environment["FUZZER"] != nil {
                 "HTTPFrontEnd", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft", "Records",
                 "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol", "TestSupport",
                 embeddedNIO, logging,
-            ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
+            ] + grpc + nio + http2, path: "Tests/Fuzz", swiftSettings: settings))
 }
 
 // SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, as in "A,B".

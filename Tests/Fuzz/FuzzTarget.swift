@@ -13,7 +13,7 @@ struct FuzzTarget {
         let corpus = try Corpus(fixtures)
         return try treeTargets(corpus) + logTargets(corpus) + hashLogTargets(corpus) + segmentTargets(corpus)
             + identityTargets(corpus) + recordTargets() + peerTargets() + nodeTargets() + commandTargets()
-            + serverTargets() + walTargets(corpus)
+            + serverTargets() + grpcTargets() + walTargets(corpus)
             + streamTargets() + jsonTargets()
     }
 }

@@ -38,7 +38,7 @@ package struct AccessInterceptor: ServerInterceptor {
         let field = request.metadata[stringValues: "authorization"].first { _ in true }
         let caller = try await authenticator.authenticate(
             field.map { Credentials(authorization: $0) },
-            from: origin(context))
+            from: RequestOrigin(context.connection, on: .grpc))
         let method = context.descriptor
         guard let rule = rules[method] else {
             throw caller.refuse(GRPCRule.missing, "call", method.fullyQualifiedMethod)
@@ -56,7 +56,7 @@ package struct AccessInterceptor: ServerInterceptor {
         }
         let single = try await ServerRequest(stream: request)
         let message = single.message
-        let effect = rule.effect(of: message)
+        let effect = rule.effect
         if effect == .changes { try await caller.confirm() }
         try rule.check(message, caller)
         try caller.admit(
@@ -87,18 +87,6 @@ package struct AccessInterceptor: ServerInterceptor {
         }
         guard rule.auditAction != nil || authenticator.limits.countsBytes else { return response }
         return try await Self.settle(response, rule, message, caller)
-    }
-
-    /// A client that hangs up at once still has an address, for the rates and for the audit log.
-    private func origin(_ context: ServerContext) -> RequestOrigin {
-        if let connection = authenticator.connections.connection(of: context) {
-            return RequestOrigin(connection, on: .grpc)
-        }
-        // gRPC names the kind of address first: ipv4:10.0.0.7:51334.
-        let address = String(context.remotePeer.drop { $0 != ":" }.dropFirst())
-        return RequestOrigin(
-            listener: .grpc, host: AcceptedConnection.host(of: (try? ListenAddress(parsing: address))?.host ?? ""),
-            address: address)
     }
 
     /// A streaming method runs while its answers are written, after the interceptor has returned.

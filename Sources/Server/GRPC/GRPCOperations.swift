@@ -18,7 +18,8 @@ package struct GRPCOperations: Sendable {
     let heartbeat: OperationMetrics
     /// The operation of each method that the interceptor counts.
     private let calls: [MethodDescriptor: OperationMetrics]
-    private let tracer: TraceFile?
+    let keys: KeyOperations
+    let tracer: TraceFile?
 
     package init(_ metrics: RequestMetrics = RequestMetrics()) {
         func operation(_ api: String) -> OperationMetrics { metrics.operation(api, of: .grpc) }
@@ -29,17 +30,14 @@ package struct GRPCOperations: Sendable {
         heartbeat = operation("Heartbeat")
         typealias Broker = Strata_V1_LogBroker.Method
         typealias Groups = Strata_V1_ConsumerGroups.Method
-        typealias Keys = Strata_V1_KeyValue.Method
-        let (session, commit) = (operation("Session"), operation("CommitOffsets"))
+        keys = KeyOperations(metrics, of: .grpc)
+        let commit = operation("CommitOffsets")
         var calls = [
             Broker.FetchMetadata.descriptor: operation("FetchMetadata"),
             Broker.InitProducer.descriptor: operation("InitProducer"),
             Groups.CommitOffsets.descriptor: commit, Groups.CommitMany.descriptor: commit,
             Groups.FetchOffsets.descriptor: operation("FetchOffsets"),
             Groups.LeaveGroup.descriptor: operation("LeaveGroup"),
-            Keys.Get.descriptor: operation("Get"), Keys.Put.descriptor: operation("Put"),
-            Keys.Delete.descriptor: operation("Delete"), Keys.Increment.descriptor: operation("Increment"),
-            Keys.OpenSession.descriptor: session, Keys.CloseSession.descriptor: session,
             Grpc_Health_V1_Health.Method.Check.descriptor: operation("Status"),
         ]
         // Occasional calls of operators and their tools.

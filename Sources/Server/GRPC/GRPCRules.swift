@@ -6,7 +6,6 @@ import Broker
 import Foundation
 import FrontEndKit
 import GRPCCore
-import KeyValue
 import StrataProtocol
 
 /// The access control of one method.
@@ -39,11 +38,6 @@ struct GRPCRule: Sendable {
     let auditAction: String?
     /// The resource in the audit log.
     let subject: @Sendable (any Sendable) -> Resource
-
-    /// A stale read of a key asks for the node's own view.
-    func effect(of message: any Sendable) -> Effect {
-        effect == .reads && (message as? Strata_V1_GetRequest)?.consistency == .stale ? .showsOwnView : effect
-    }
 
     static let missing = AccessRefusal(.denied, "no permission allows this method; report it as a defect of Strata")
 
@@ -80,13 +74,13 @@ struct GRPCRule: Sendable {
     }
 }
 
-/// The rules of all services but `Peer`, which checks node certificates itself.
+/// The rules of all services but `Peer`, which checks node certificates itself, and `KeyValue`, which the request
+/// layer checks.
 package struct GRPCRules: Sendable {
     private var rules: [MethodDescriptor: GRPCRule] = [:]
 
     /// - Parameter topicName: finds a topic by its id.
     package init(topicName: @escaping @Sendable (UInt64) -> String? = { _ in nil }) {
-        addKeys()
         addBroker()
         addAdministration()
         addGroups(topicName)
@@ -109,32 +103,13 @@ package struct GRPCRules: Sendable {
         typealias Groups = Strata_V1_ConsumerGroups.Method
         typealias Health = Grpc_Health_V1_Health.Method
         typealias Log = Strata_V1_LogBroker.Method
-        let reading = [
-            Strata_V1_KeyValue.Method.Get.descriptor, Groups.FetchOffsets.descriptor, Groups.ListGroups.descriptor,
-            Groups.DescribeGroup.descriptor,
-        ]
+        let reading = [Groups.FetchOffsets.descriptor, Groups.ListGroups.descriptor, Groups.DescribeGroup.descriptor]
         let local = [
             Health.Check.descriptor, Health.Watch.descriptor, Log.ListTopics.descriptor, Log.FetchMetadata.descriptor,
             Strata_V1_Admin.Method.DescribeNode.descriptor,
         ]
         for method in reading { rules[method]?.effect = .reads }
         for method in local + ReflectionGRPCService.methods { rules[method]?.effect = .showsOwnView }
-    }
-
-    private mutating func addKeys() {
-        typealias Keys = Strata_V1_KeyValue.Method
-        rules[Keys.Get.descriptor] = .needs(.read, Keys.Get.Input.self) { .key(Array($0.key)) }
-        rules[Keys.Put.descriptor] = .needs(.write, Keys.Put.Input.self) { .key(Array($0.key)) }
-        rules[Keys.Delete.descriptor] = .needs(.write, Keys.Delete.Input.self) { .key(Array($0.key)) }
-        rules[Keys.Increment.descriptor] = GRPCRule(Keys.Increment.Input.self) {
-            try $1.require(.increment(key: Array($0.key), by: $0.by))
-        }
-        rules[Keys.OpenSession.descriptor] = GRPCRule(Keys.OpenSession.Input.self) {
-            try $1.require(.write, some: .key)
-        }
-        rules[Keys.CloseSession.descriptor] = GRPCRule(Keys.CloseSession.Input.self) {
-            try $1.require(.write, some: .key)
-        }
     }
 
     private mutating func addBroker() {

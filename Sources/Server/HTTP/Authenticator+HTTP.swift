@@ -18,10 +18,11 @@ extension Authenticator {
         }
         guard isActive else { return .unchecked }
         if case .anybody = access { return anonymous(from: origin(context)) }
-        let source = origin(context)
         // A client that hangs up at once would have no address, for the rates and for the audit log.
-        guard source.connection != nil else { throw AccessRefusal(.denied, "the connection is closed; open a new one") }
-        let caller = try await authenticate(request.credentials, from: source)
+        guard let connection = connections.connection(of: context.channel) else {
+            throw AccessRefusal(.denied, "the connection is closed; open a new one")
+        }
+        let caller = try await identify(request.headers[.authorization], on: connection).get()
         var isUrgent = false
         switch access {
         case .page, .anybody, .authenticated: try caller.requireAuthenticated()

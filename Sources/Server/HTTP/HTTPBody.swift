@@ -42,11 +42,15 @@ package struct HTTPBody {
         of request: Request, _ context: HTTPRequestContext, known: [String], example: String,
         beside query: QueryParameters? = nil, isOptional: Bool = false
     ) async throws {
-        if query == nil, request.uri.query?.isEmpty == false {
-            throw HTTPProblem.badRequest("this request takes no query; leave it out and send \(example)")
-        }
+        if query == nil { try Self.refuse(query: request.uri.query, example: example) }
         let body = try await Self.bytes(of: request, context)
-        context.caller.count(bytes: body.readableBytes)
+        try self.init(body, known: known, example: example, beside: query, isOptional: isOptional)
+    }
+
+    /// Parses a body that has arrived whole.
+    init(_ body: ByteBuffer, known: [String], example: String, beside query: QueryParameters?, isOptional: Bool)
+        throws(HTTPProblem)
+    {
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
             if isOptional, bytes.isEmpty { return .success(.object([])) }
             do throws(JSONFailure) {
@@ -71,6 +75,12 @@ package struct HTTPBody {
         }
     }
 
+    static func refuse(query: String?, example: String) throws(HTTPProblem) {
+        if query?.isEmpty == false {
+            throw .badRequest("this request takes no query; leave it out and send \(example)")
+        }
+    }
+
     /// Refuses a body with fields, and a query unless the route has read it. Check permissions again afterwards: they
     /// may have been revoked while the body arrived.
     static func refuseInput(
@@ -79,7 +89,8 @@ package struct HTTPBody {
         _ = try await HTTPBody(of: request, context, known: [], example: "no body", beside: query, isOptional: true)
     }
 
-    private static func bytes(of request: Request, _ context: HTTPRequestContext) async throws -> ByteBuffer {
+    /// Receives the body, and counts it against the rates.
+    static func bytes(of request: Request, _ context: HTTPRequestContext) async throws -> ByteBuffer {
         let tooLong = HTTPProblem(
             status: .contentTooLarge,
             sentence: "the body is longer than \(bytesMax) bytes; a value has at most \(KeyValueLimits.valueBytesMax)")
@@ -89,7 +100,9 @@ package struct HTTPBody {
             context.channel.triggerUserOutboundEvent(HTTPBodyWanted(), promise: nil)
         }
         do {
-            return try await request.body.collect(upTo: bytesMax)
+            let body = try await request.body.collect(upTo: bytesMax)
+            context.caller.count(bytes: body.readableBytes)
+            return body
         } catch is NIOTooManyBytesError {
             throw tooLong
         }

@@ -6,7 +6,7 @@ import Hummingbird
 
 /// The operations of the HTTP front end.
 package struct HTTPOperations: Sendable {
-    package let get, put, delete, increment, session: OperationMetrics
+    let keys: KeyOperations
     /// Administration of the cluster.
     let admin: OperationMetrics
     /// Status, health and metrics, which monitoring systems poll.
@@ -16,11 +16,7 @@ package struct HTTPOperations: Sendable {
 
     init(_ metrics: RequestMetrics = RequestMetrics()) {
         func operation(_ api: String) -> OperationMetrics { metrics.operation(api, of: .http) }
-        get = operation("Get")
-        put = operation("Put")
-        delete = operation("Delete")
-        increment = operation("Increment")
-        session = operation("Session")
+        keys = KeyOperations(metrics, of: .http)
         admin = operation("Admin")
         status = operation("Status")
         unknown = operation("Unknown")

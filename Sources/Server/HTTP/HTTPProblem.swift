@@ -8,6 +8,7 @@ package import HTTPTypes
 package import Hummingbird
 import KeyValue
 import Logging
+import NIOCore
 import ServerConfig
 import Synchronization
 
@@ -42,18 +43,39 @@ package struct HTTPProblem: HTTPResponseError {
         }
     }
 
-    package func response(from request: Request, context: some RequestContext) -> Response {
+    init(_ refusal: AccessRefusal) {
+        (status, sentence) = (refusal.status, refusal.sentence)
+        headers =
+            switch refusal.reason {
+            // After a Basic challenge a browser would keep the password and send it along with any page's requests.
+            case .unauthenticated: [.wwwAuthenticate: "Bearer"]
+            case .denied: [:]
+            case .limited, .unavailable: [.retryAfter: "1"]
+            }
+    }
+
+    /// The problem with the ID under which it stands in the log.
+    func named(_ id: String?) -> HTTPProblem {
+        var problem = self
+        problem.headers[Self.requestID] = id
+        return problem
+    }
+
+    var answer: JSONAnswer {
         var body = JSONText()
         body.write("success", false)
         body.write("error", sentence)
-        var headers = headers
+        return JSONAnswer(status: status, body: body.finished(), headers: headers)
+    }
+
+    package func response(from request: Request, context: some RequestContext) -> Response {
         // Log server errors under the request ID that the answer carries.
-        if status.code >= 500 { headers[Self.requestID] = log(request, context) }
-        return .json(status, body.finished(), headers)
+        let answer = (status.code >= 500 ? named(log(request, context)) : self).answer
+        return .json(status, answer.body, answer.headers)
     }
 
     /// The header with the request's ID: the client's, or else one that the node generates.
-    private static let requestID = HTTPField.Name("X-Request-Id")!
+    static let requestID = HTTPField.Name("X-Request-Id")!
     private static let refusals = Mutex(LineWindow())
 
     /// Logs the failure, with a rate limit, and returns the request's ID.
@@ -69,6 +91,13 @@ package struct HTTPProblem: HTTPResponseError {
         }
         return id
     }
+}
+
+/// An answer whose body is JSON, before it is given to Hummingbird or to a channel.
+struct JSONAnswer: Sendable {
+    let status: HTTPResponse.Status
+    let body: ByteBuffer
+    var headers: HTTPFields = [:]
 }
 
 extension Response {
@@ -92,15 +121,7 @@ extension AccessRefusal: HTTPResponseError {
     }
 
     package func response(from request: Request, context: some RequestContext) -> Response {
-        let headers: HTTPFields =
-            switch reason {
-            // After a Basic challenge a browser would keep the password and send it along with any page's requests.
-            case .unauthenticated: [.wwwAuthenticate: "Bearer"]
-            case .denied: [:]
-            case .limited, .unavailable: [.retryAfter: "1"]
-            }
-        return HTTPProblem(status: status, sentence: sentence, headers: headers)
-            .response(from: request, context: context)
+        HTTPProblem(self).response(from: request, context: context)
     }
 }
 

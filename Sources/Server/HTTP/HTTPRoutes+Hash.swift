@@ -10,13 +10,13 @@ import StrataNode
 
 extension HTTPRoutes {
     func stateHash(_ request: Request) async throws -> Response {
-        let parameters = try query(request, known: ["group", "index", "from"])
+        let parameters = try QueryParameters(request.uri.query, known: ["group", "index", "from"])
         let name = parameters.first("group").map { String(decoding: $0, as: UTF8.self) } ?? "kv"
         guard let group = Self.group(named: name) else {
             throw HTTPProblem.badRequest("'\(name)' is not a group; use kv, controller or partition-16")
         }
-        let index = try number("index", in: parameters)
-        let from = try number("from", in: parameters)
+        let index = try parameters.number("index")
+        let from = try parameters.number("from")
         let found = try await hash(request, group, index, from)
         var body = JSONText()
         body.write("group", group == .keyValue ? "kv" : "\(group)")

@@ -11,20 +11,9 @@ extension HTTPRoutes {
     /// - Parameter more: adds the routes of other parts of the server.
     func responder(adding more: (HTTPRouteTable) -> Void = { _ in }) -> RouterResponder<HTTPRequestContext> {
         let table = HTTPRouteTable(operations: operations, authenticator: authenticator)
-        let writer = HTTPAccess.someOf(.write, .key)
         let monitor = HTTPAccess.permission(.read, .cluster)
         let manager = HTTPAccess.permission(.manage, .cluster)
-        table.add("/get", operations.get, [([.get, .head, .post], .someOf(.read, .key), get)])
-        table.add("/set", operations.put, [([.post], writer, set)])
-        table.add("/put", operations.put, [([.get, .put, .post], writer, put)])
-        table.add("/delete", operations.delete, [([.post, .delete], writer, delete)])
-        table.add("/increment", operations.increment, [([.put, .post], writer, increment)])
-        table.add(
-            "/session", operations.session,
-            [
-                ([.post], writer, openSession),
-                ([.delete], writer, closeSession),
-            ])
+        addKeyRoutes(to: table)
         table.add("/status", operations.status, [([.get, .head], monitor, { _, _ in status() })])
         table.add("/health", operations.status, [([.get, .head], .anybody, health)])
         table.add("/readyz", operations.status, [([.get, .head], .anybody, readiness)])

@@ -1,10 +1,6 @@
 // What each path of the HTTP front end does:
 //
-//   POST      /set      {"key","value"}        {"success":true,"index":N}
-//   any       /get      ?key=K or {"key"}      {"key","value","found"}; 404 when there is no such key (GET and POST)
-//   any       /put      ?key=K&val=V           {"success":true,"index":N}      (GET, PUT and POST)
-//   any       /delete   {"key"} or ?key=K      {"success":true,"index":N}      (POST and DELETE)
-//   any       /session, /increment             see HTTPRoutes+Sessions
+//   /get, /set, /put, /delete, /increment, /session: KeyRoute.swift
 //   GET       /status  /metrics
 //   GET       /healthz                         200 as long as the process can answer
 //   GET       /health                          200 while the node serves, 503 and the reason while it does not
@@ -12,15 +8,14 @@
 //   GET       /hash     ?group=kv[&index=N]    {"group","applied","hash",...}; see HTTPRoutes+Hash
 //   /cluster and below: HTTPRoutes+Cluster.swift
 //
-// These paths allow HEAD wherever GET is read-only, so not on `/put`. HTTPRoutes+Keys.swift describes the encoding of
-// keys and values. A route must never report success before the store does. A route that reads its query or its body
-// refuses unknown names there. A route that changes something checks both.
+// These paths allow HEAD wherever GET is read-only, so not on `/put`. A route must never report success before the
+// store does. A route that reads its query or its body refuses unknown names there. A route that changes something
+// checks both.
 package import Cluster
 import Foundation
 package import FrontEndKit
 import HTTPTypes
 package import Hummingbird
-package import KeyValue
 import NIOCore
 package import ServerConfig
 import StrataNode
@@ -29,7 +24,7 @@ import StrataNode
 package struct HTTPRoutes: Sendable {
     static let bodyBytesMax = HTTPBody.bytesMax
 
-    package let store: any KeyValueService
+    let layer: RequestLayer
     package let node: any NodeStatusService
     let hashes: any StateHashService
     package let cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)?
@@ -42,15 +37,15 @@ package struct HTTPRoutes: Sendable {
     package let exposure: Exposure?
 
     init(
-        store: any KeyValueService, node: any NodeStatusService, hashes: any StateHashService,
+        layer: RequestLayer, node: any NodeStatusService, hashes: any StateHashService,
         cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         metrics: @escaping @Sendable () -> String,
-        pending: PendingRequests, operations: HTTPOperations = HTTPOperations(), authenticator: Authenticator = .off,
+        pending: PendingRequests, operations: HTTPOperations, authenticator: Authenticator,
         addresses: [(listener: String, address: String)] = [], exposure: Exposure? = nil
     ) {
         self.addresses = addresses
         self.exposure = exposure
-        self.store = store
+        self.layer = layer
         self.node = node
         self.hashes = hashes
         self.cluster = cluster
@@ -137,40 +132,5 @@ extension HTTPRoutes {
         Response(
             status: .ok, headers: [.contentType: "text/plain; version=0.0.4; charset=utf-8"],
             body: .init(byteBuffer: ByteBuffer(string: metrics())))
-    }
-}
-
-// MARK: - Reading requests
-
-extension HTTPRoutes {
-    /// Parses the query. Refuses a parameter that is repeated or not in `known`.
-    package func query(_ request: Request, known: [String]) throws(HTTPProblem) -> QueryParameters {
-        guard let parameters = QueryParameters(request.uri.query) else {
-            throw .badRequest("the query has a broken percent escape; write % as %25")
-        }
-        let names = parameters.names
-        for (place, name) in names.enumerated() {
-            guard known.contains(name) else {
-                throw .badRequest("the parameter '\(name)' is not known here; \(NearestName.hint(name, in: known))")
-            }
-            guard !names[..<place].contains(name) else {
-                throw .badRequest("the parameter '\(name)' appears twice; give it once")
-            }
-        }
-        return parameters
-    }
-
-    /// Returns a parameter as a string; nil if it is absent.
-    func word(_ name: String, in parameters: QueryParameters) -> String? {
-        parameters.first(name).map { String(decoding: $0, as: UTF8.self) }
-    }
-
-    /// A parameter that is a number; nil when it isn't there.
-    package func number(_ name: String, in parameters: QueryParameters) throws(HTTPProblem) -> UInt64? {
-        guard let text = word(name, in: parameters) else { return nil }
-        guard let number = UInt64(text) else {
-            throw .badRequest("the parameter '\(name)' must be a number, not '\(text)'")
-        }
-        return number
     }
 }

@@ -4,7 +4,6 @@ package import Cluster
 package import FrontEndKit
 import Hummingbird
 import HummingbirdCore
-package import KeyValue
 package import Logging
 package import NIOCore
 import NIOHTTPTypesHTTP1
@@ -30,10 +29,10 @@ package struct HTTPServer: Service {
     ///   - metrics: makes the text of `/metrics`; called on Swift's thread pool.
     ///   - onListening: called once with the bound port; useful with port 0.
     package init(
-        address: ListenAddress, store: any KeyValueService, node: any NodeStatusService,
+        address: ListenAddress, layer: RequestLayer, node: any NodeStatusService,
         hashes: any StateHashService, cluster: (any ClusterAdministration & ClusterApplicants & ClusterReports)? = nil,
         pending: PendingRequests, group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
-        authenticator: Authenticator = .off, routes: [(HTTPRouteTable) -> Void] = [],
+        authenticator: Authenticator, routes: [(HTTPRouteTable) -> Void] = [],
         requests: RequestMetrics = RequestMetrics(), addresses: [(listener: String, address: String)] = [],
         connections: ConnectionGate = ConnectionGate(), exposure: Exposure? = nil,
         metrics: @escaping @Sendable () -> String,
@@ -43,13 +42,20 @@ package struct HTTPServer: Service {
         let configuration = ApplicationConfiguration(
             address: .hostname(address.host, port: address.port), backlog: 1024,
             availableConnectionsDelegate: .maximum(Self.connectionsMax, logger: logger))
+        let operations = HTTPOperations(requests)
         application = Application(
             responder: HTTPRoutes(
-                store: store, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
-                operations: HTTPOperations(requests), authenticator: authenticator, addresses: addresses,
+                layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
+                operations: operations, authenticator: authenticator, addresses: addresses,
                 exposure: exposure
             ).responder { table in for add in routes { add(table) } },
-            server: HTTPServerBuilder { HTTPConnections(responder: $0, metrics: requests.http, gate: connections) },
+            server: HTTPServerBuilder { responder in
+                HTTPConnections(responder: responder, metrics: requests.http, gate: connections) { connection, loop in
+                    KeyRouteHandler(
+                        requests: layer.requests(on: loop), operations: operations.keys, authenticator: authenticator,
+                        connection: connection)
+                }
+            },
             configuration: configuration,
             onServerRunning: { channel in
                 // Fails only on a channel that is closed already.
@@ -70,13 +76,18 @@ package struct HTTPServer: Service {
     }
 }
 
-/// Hummingbird's HTTP/1 with ``HTTPConnectionHandler`` on every connection.
+/// Hummingbird's HTTP/1 with ``HTTPConnectionHandler`` and ``KeyRouteHandler`` on every connection.
 private struct HTTPConnections: ServerChildChannel {
     private let http: HTTP1Channel
     private let metrics: ConnectionMetrics
     private let gate: ConnectionGate
+    private let keyRoutes: @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
 
-    init(responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics, gate: ConnectionGate) {
+    init(
+        responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics, gate: ConnectionGate,
+        keyRoutes: @escaping @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
+    ) {
+        self.keyRoutes = keyRoutes
         self.gate = gate
         self.metrics = metrics
         http = HTTP1Channel(
@@ -93,9 +104,13 @@ private struct HTTPConnections: ServerChildChannel {
         http.setup(channel: channel, logger: logger).flatMapThrowing { value in
             let pipeline = channel.pipeline.syncOperations
             let codec = try pipeline.handler(type: HTTP1ToHTTPServerCodec.self)
+            let state = try pipeline.handler(type: HTTPConnectionStateHandler.self)
+            try pipeline.addHandler(WriteCoalescer(), position: .first)
             try ConnectionMeter.install(on: channel, metrics)
             let connection = try gate.accept(channel, on: .http)
             try pipeline.addHandler(HTTPConnectionHandler(connection: connection), position: .before(codec))
+            // Behind Hummingbird's own handler, which must see every request to time out and to stop connections.
+            try pipeline.addHandler(keyRoutes(connection, channel.eventLoop), position: .after(state))
             return value
         }
     }

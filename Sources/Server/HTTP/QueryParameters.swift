@@ -1,6 +1,7 @@
 // The parameters of a URL's query, as bytes, because a key may hold any byte (`%FF`). Percent escapes are decoded and
 // `+` is a space, as in HTML forms and Go servers (the WHATWG URL standard's urlencoded parser). A broken escape is an
 // error.
+import ServerConfig
 
 /// The decoded query of one request.
 package struct QueryParameters {
@@ -18,6 +19,35 @@ package struct QueryParameters {
             else { return nil }
             pairs.append((name, value))
         }
+    }
+
+    /// Parses a route's query. Refuses a parameter that is repeated or not in `known`.
+    init(_ query: String?, known: [String]) throws(HTTPProblem) {
+        guard let parameters = QueryParameters(query) else {
+            throw .badRequest("the query has a broken percent escape; write % as %25")
+        }
+        let names = parameters.names
+        for (place, name) in names.enumerated() {
+            guard known.contains(name) else {
+                throw .badRequest("the parameter '\(name)' is not known here; \(NearestName.hint(name, in: known))")
+            }
+            guard !names[..<place].contains(name) else {
+                throw .badRequest("the parameter '\(name)' appears twice; give it once")
+            }
+        }
+        self = parameters
+    }
+
+    /// Returns a parameter as a string; nil if it is absent.
+    func word(_ name: String) -> String? { first(name).map { String(decoding: $0, as: UTF8.self) } }
+
+    /// A parameter that is a number; nil when it isn't there.
+    func number(_ name: String) throws(HTTPProblem) -> UInt64? {
+        guard let text = word(name) else { return nil }
+        guard let number = UInt64(text) else {
+            throw .badRequest("the parameter '\(name)' must be a number, not '\(text)'")
+        }
+        return number
     }
 
     /// The first parameter of that name.

@@ -35,6 +35,7 @@ struct NodeStack {
         let gate = ServiceGate(directory: directory, needsUsers: configuration.access.mode != .off)
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
+        let layer = RequestLayer { gate.keyValue }
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
@@ -60,15 +61,15 @@ struct NodeStack {
                 configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
                 transport: transport, gate: gate, fileSystem: fileSystem, runtimeOptions: runtimeOptions, fatal: fatal,
                 logger: logger),
-            try Self.grpc(configuration, gate, directory, runtime.inbox, metrics.requests, authenticator, logger),
+            try Self.grpc(configuration, gate, layer, runtime.inbox, metrics.requests, authenticator, logger),
         ]
         if let audit = authenticator.audit { services.insert(audit, at: 0) }
         services += listeners
-        services += Self.http(configuration, gate, runtime.inbox, metrics, authenticator, logger)
+        services += Self.http(configuration, gate, layer, runtime.inbox, metrics, authenticator, logger)
         if let resp = configuration.resp {
             services.append(
                 RESPListener(
-                    address: resp, store: gate, status: gate, group: group, requests: metrics.requests,
+                    address: resp, layer: layer, status: gate, group: group, requests: metrics.requests,
                     diagnostics: runtime.inbox.diagnostics, connections: connections,
                     authenticator: authenticator, logger: logger))
         }
@@ -87,8 +88,8 @@ struct NodeStack {
 
     /// The HTTP listener and the services behind its routes; nothing if the node has no such listener.
     private static func http(
-        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ inbox: HostInbox, _ metrics: NodeMetrics,
-        _ authenticator: Authenticator, _ logger: Logger
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ inbox: HostInbox,
+        _ metrics: NodeMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) -> [any Service] {
         guard let address = configuration.http else { return [] }
         let console = Console(configuration, gate: gate, requests: metrics.requests)
@@ -97,7 +98,7 @@ struct NodeStack {
             ? nil : BootstrapToken(data: configuration.data, authenticator: authenticator, logger: logger)
         let users = UserRoutes(service: gate, authenticator: authenticator, bootstrapToken: token)
         let server = HTTPServer(
-            address: address, store: gate, node: gate, hashes: gate, cluster: gate, pending: .shared,
+            address: address, layer: layer, node: gate, hashes: gate, cluster: gate, pending: .shared,
             group: MultiThreadedEventLoopGroup.singleton, diagnostics: inbox.diagnostics, logger: logger,
             authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
             addresses: configuration.toldAddresses, connections: authenticator.connections,
@@ -114,7 +115,7 @@ struct NodeStack {
 
     /// The listener of clients' and peers' calls.
     private static func grpc(
-        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ directory: PeerDirectory, _ inbox: HostInbox,
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ inbox: HostInbox,
         _ requests: RequestMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) throws -> GRPCListener {
         let connections = authenticator.connections
@@ -124,15 +125,15 @@ struct NodeStack {
         return GRPCListener(
             address: configuration.address,
             services: [
-                PeerService(directory: directory, inbox: inbox, connections: connections, logger: logger),
+                PeerService(directory: gate.directory, inbox: inbox, connections: connections, logger: logger),
                 BrokerGRPCService(broker: gate, operations: operations),
                 AdminGRPCService(topics: gate, cluster: gate, node: { gate.details(of: configuration) }),
                 GroupsGRPCService(groups: gate, operations: operations),
-                KeyValueGRPCService(keyValue: gate), BackupGRPCService(backups: gate),
+                BackupGRPCService(backups: gate),
                 HealthGRPCService(node: gate, services: descriptors.services),
                 ReflectionGRPCService(files: descriptors),
             ],
-            operations: operations, connections: requests.grpc, gate: connections, diagnostics: inbox.diagnostics,
+            layer: layer, operations: operations, connections: requests.grpc, diagnostics: inbox.diagnostics,
             logger: logger, access: AccessInterceptor(authenticator: authenticator, rules: rules))
     }
 }

@@ -7,6 +7,7 @@
 //
 // The session is a command prefix, not connection state, because a pool or pipeline may retry on another connection.
 // See Docs/Sessions.md.
+import FrontEndKit
 import KeyValue
 
 extension RESPRequest {
@@ -18,14 +19,14 @@ extension RESPRequest {
         case CommandName.set:
             if count == 3 {
                 let put = KeyValueWrite.put(key: parser.argument(start + 1), value: parser.argument(start + 2))
-                return .write(put, session: session)
+                return .change(.write(put, session: session))
             }
             return count < 3
                 ? wrongArity("set")
                 : .reply(.error("ERR syntax error: SET takes a key and a value, and no options here"))
         case CommandName.delete:
             guard count == 2 else { return wrongArity("delete") }
-            return .write(.delete(key: parser.argument(start + 1)), session: session)
+            return .change(.write(.delete(key: parser.argument(start + 1)), session: session))
         case CommandName.del:
             guard count >= 2 else { return wrongArity("del") }
             guard count - 1 <= RESPLimits.keysPerDeleteMax else {
@@ -33,12 +34,12 @@ extension RESPRequest {
                     .error("ERR DEL takes at most \(RESPLimits.keysPerDeleteMax) keys at a time; send several DEL"))
             }
             let keys = (1..<count).map { parser.argument(start + $0) }
-            return .write(.deleteCounting(keys: keys), session: session)
+            return .change(.write(.deleteCounting(keys: keys), session: session))
         case CommandName.incr, CommandName.decr:
             let isIncrement = name == CommandName.incr
             guard count == 2 else { return wrongArity(isIncrement ? "incr" : "decr") }
             let write = KeyValueWrite.increment(key: parser.argument(start + 1), by: isIncrement ? 1 : -1)
-            return .write(write, session: session)
+            return .change(.write(write, session: session))
         case CommandName.incrBy, CommandName.decrBy:
             let isIncrement = name == CommandName.incrBy
             guard count == 3 else { return wrongArity(isIncrement ? "incrby" : "decrby") }
@@ -47,7 +48,7 @@ extension RESPRequest {
                 return .reply(.error("ERR value is not an integer or out of range"))
             }
             let write = KeyValueWrite.increment(key: parser.argument(start + 1), by: isIncrement ? number : -number)
-            return .write(write, session: session)
+            return .change(.write(write, session: session))
         default:
             return .reply(.error("ERR a session's write is SET, DEL, DELETE, INCR, INCRBY, DECR or DECRBY"))
         }
@@ -57,11 +58,11 @@ extension RESPRequest {
         let count = parser.argumentCount
         guard count >= 2 else { return wrongArity("session") }
         switch parser.withArgument(1, CommandName.pack) {
-        case CommandName.open: return count == 2 ? .openSession : wrongArity("session|open")
+        case CommandName.open: return count == 2 ? .change(.openSession) : wrongArity("session|open")
         case CommandName.close:
             guard count == 3 else { return wrongArity("session|close") }
             guard let client = number(parser, 2) else { return malformed }
-            return .closeSession(client: client)
+            return .change(.closeSession(client: client))
         default: break
         }
         guard count >= 5, let client = number(parser, 1),
@@ -88,20 +89,12 @@ extension RESPRequest {
     }
 }
 
-extension KeyValueWrite {
-    /// The size of the keys and the value.
-    var byteCount: Int {
-        switch self {
-        case .put(let key, let value): key.count + value.count
-        case .delete(let key), .increment(let key, _): key.count
-        case .deleteCounting(let keys): keys.reduce(0) { $0 + $1.count }
-        }
-    }
-
+extension KeyOperation {
+    /// Whether the answer is the number that the change gave, and not +OK.
     var isAnsweredByNumber: Bool {
         switch self {
-        case .increment, .deleteCounting: true
-        case .put, .delete: false
+        case .write(.increment, _), .write(.deleteCounting, _), .openSession: true
+        case .write(.put, _), .write(.delete, _), .closeSession, .get: false
         }
     }
 }

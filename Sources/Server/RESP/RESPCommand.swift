@@ -6,12 +6,13 @@ import KeyValue
 
 /// What a command asks for.
 enum RESPRequest {
-    case get(key: [UInt8])
+    /// `GET key`. The key stays in the parser's buffer.
+    case get
+    /// `SET key value`. Both stay in the parser's buffer.
+    case set
     /// SET and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
     /// answers the number of keys that existed.
-    case write(KeyValueWrite, session: WriteSequence?)
-    case openSession
-    case closeSession(client: UInt64)
+    case change(KeyOperation)
     /// Needs no store.
     case reply(RESPReply)
     /// HELLO: the protocol version from here on, and the client's name.
@@ -92,7 +93,8 @@ extension RESPRequest {
         let count = parser.argumentCount
         switch parser.withArgument(0, CommandName.pack) {
         case CommandName.get:
-            self = count == 2 ? .get(key: parser.argument(1)) : Self.wrongArity("get")
+            self = count == 2 ? .get : Self.wrongArity("get")
+        case CommandName.set where count == 3: self = .set
         case CommandName.set, CommandName.delete, CommandName.incr, CommandName.incrBy, CommandName.decr,
             CommandName.decrBy:
             self = Self.write(parser, from: 0, session: nil)

@@ -10,7 +10,7 @@ import FrontEndKit
 import KeyValue
 import NIOCore
 
-/// The channel handler of one connection. Not Sendable: engine threads reach it through its loop's `CompletionMailbox`.
+/// The channel handler of one connection.
 final class RESPConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -25,41 +25,16 @@ final class RESPConnection: ChannelDuplexHandler {
 
     /// The kind of the requests in flight. Reads and writes are never in flight together.
     private enum Phase {
-        case idle
         case reading
         case writing
     }
 
-    private struct Slot {
-        /// Nil while the store works on it.
-        var reply: RESPReply?
-        /// The size of the request's key and value.
-        var bytes = 0
-        /// Answered with the number that the write gave, not with +OK.
-        var isNumber = false
-        let operation: OperationMetrics
-        let begun: UInt64
-        var outcome = RequestOutcome.ok
-    }
-
-    /// Routes an outcome to its connection and slot, from any thread.
-    private struct Ticket: Sendable {
-        var mailbox: CompletionMailbox
-        var connection: NIOLoopBound<RESPConnection>
-        var sequence: UInt64
-
-        func post(_ outcome: RESPOutcome, part: Int = 0) {
-            mailbox.post(outcome, to: connection, sequence: sequence, part: part)
-        }
-    }
-
-    private let service: any KeyValueService
+    private let requests: KeyRequests
     private let status: any NodeStatusService
-    private let mailbox: CompletionMailbox
     private let operations: RESPOperations
 
     private var context: ChannelHandlerContext?
-    /// This connection, for completions to carry; nil once closed, which breaks the cycle.
+    /// This connection, for timers to carry; nil once closed, which breaks the cycle.
     private var handle: NIOLoopBound<RESPConnection>?
     private var stage = Stage.open
     private var isInputClosed = false
@@ -67,6 +42,9 @@ final class RESPConnection: ChannelDuplexHandler {
     private var isLastAnswerSent = false
     private var isDraining = false
     private var isTouched = false
+    private var isWritable = true
+    /// Reads wait in the request layer until their answers have room.
+    private var lacksRoom = false
     /// The channel asked for a read while requests had to wait.
     private var isReadWanted = false
     private var isStalled = false
@@ -77,22 +55,15 @@ final class RESPConnection: ChannelDuplexHandler {
     /// The `readCount` at which a refused MULTI arrived; nil outside a MULTI.
     private var readOfMulti: UInt64?
     private var readCount: UInt64 = 0
-    /// A request that must wait for those before it.
+    /// A request that must wait for those before it. Its command is still in the parser.
     private var held: RESPRequest?
-    private var version = 2
     private var client: RESPClient
     private var access: RESPAccess
 
-    /// Answers in request order, from the oldest that is not written.
-    private var slots = CircularBuffer<Slot>()
-    private var headSequence: UInt64 = 0
-    private var phase = Phase.idle
-    private var inFlight = 0
-    private var requestBytesInFlight = 0
-    private var replyBytesHeld = 0
+    private var answers = RESPAnswers()
+    private var phase = Phase.reading
 
     private var watchdog: RepeatedTask?
-    private var sequenceAtLastCheck: UInt64?
     private var unfinished = UnfinishedRequest()
     /// The start time of the current batch of requests, on the monotonic clock.
     private var now: UInt64 = 0
@@ -100,15 +71,14 @@ final class RESPConnection: ChannelDuplexHandler {
 
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
-        service: any KeyValueService, status: any NodeStatusService, mailbox: CompletionMailbox, id: UInt64,
-        operations: RESPOperations = RESPOperations(RequestMetrics()), authenticator: Authenticator = .off
+        requests: KeyRequests, status: any NodeStatusService, id: UInt64, operations: RESPOperations,
+        authenticator: Authenticator
     ) {
         access = RESPAccess(authenticator)
         self.operations = operations
         client = RESPClient(id: id)
-        self.service = service
+        self.requests = requests
         self.status = status
-        self.mailbox = mailbox
     }
 }
 
@@ -146,6 +116,7 @@ extension RESPConnection {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
+        isWritable = context.channel.isWritable
         proceed()
         context.fireChannelWritabilityChanged()
     }
@@ -181,28 +152,19 @@ extension RESPConnection {
         deadline = nil
         handle = nil
         context = nil
-        slots.removeAll()
-        held = nil
+        dropRequests()
     }
 
-    /// Answers UNKNOWN if the oldest request is still unanswered after a whole check period; the engine's own deadlines
-    /// should prevent that. Also disconnects a client that sends too slowly.
+    private func dropRequests() {
+        answers = RESPAnswers()
+        held = nil
+        if lacksRoom { requests.resume(self) }
+    }
+
+    /// Disconnects a client that sends too slowly.
     private func checkProgress() {
-        let awaited = slots.isEmpty && !isStalled && parser.bufferedBytes > 0 ? headSequence : nil
-        if let context, unfinished.isOverdue(awaited, now: context.eventLoop.now) { return context.close(promise: nil) }
-        guard stage == .open, let head = slots.first, head.reply == nil else {
-            sequenceAtLastCheck = nil
-            return
-        }
-        guard sequenceAtLastCheck == headSequence else {
-            sequenceAtLastCheck = headSequence
-            return
-        }
-        let seconds = RESPLimits.answerMillisecondsMax / 1000
-        slots[slots.startIndex].outcome = .failed
-        slots[slots.startIndex].reply = RESPReply(
-            failure: .unknown("the store did not answer for \(seconds) s; read the key before you write it again"))
-        proceed()
+        let awaited = answers.count == 0 && !isStalled && parser.bufferedBytes > 0 ? answers.oldest : nil
+        if let context, unfinished.isOverdue(awaited, now: context.eventLoop.now) { context.close(promise: nil) }
     }
 }
 
@@ -225,16 +187,16 @@ extension RESPConnection {
     /// Starts requests, writes finished answers, and resumes reading if there is room.
     private func step() {
         guard stage == .open, let context else { return }
-        var hasWritten = false
         while true {
+            if lacksRoom, isWritable {
+                lacksRoom = false
+                requests.resume(self)
+            }
             isStalled = !startRequests(context)
-            let wrote = writeReplies(context)
-            hasWritten = hasWritten || wrote
-            guard stage == .open, isStalled, wrote else { break }
+            guard writeAnswers(context), stage == .open, isStalled || lacksRoom else { break }
         }
-        if hasWritten { context.flush() }
         guard stage == .open else { return }
-        if slots.isEmpty, isDraining || (isInputClosed && !isStalled) {
+        if answers.count == 0, isDraining || (isInputClosed && !isStalled) {
             end(context)
         } else if !isStalled, isReadWanted {
             isReadWanted = false
@@ -247,41 +209,25 @@ extension RESPConnection {
         now = MonotonicClock.now()
         access.tryCertificate(of: context.channel)
         while stage == .open, !isDraining, !access.isWaiting {
-            guard slots.last?.reply?.endsConnection != true else { return false }
-            guard slots.count < RESPLimits.pipelinedRequestsMax, context.channel.isWritable,
-                requestBytesInFlight < RESPLimits.pipelinedBytesMax, replyBytesHeld < RESPLimits.heldReplyBytesMax
-            else { return false }
+            guard isWritable, answers.allowsRequest else { return false }
             if held == nil {
                 do {
                     guard try parser.parse() else { return true }
                     let request =
                         readOfMulti.map { RESPRequest(behindMulti: parser, cameWithIt: $0 == readCount) }
                         ?? RESPRequest(parser)
-                    let bytes = parser.argumentBytes
-                    parser.consume()
-                    held = access.screen(request, bytes: bytes, on: context.channel)
+                    held = access.screen(request, bytes: parser.argumentBytes, on: context.channel)
                 } catch {
                     reply(.fatal("ERR Protocol error: \(error.sentence)"))
                     return false
                 }
             }
-            if stage == .open, let request = held {
-                guard let request = access.recheck(request) ?? confirmUsers(), start(request) else { return false }
-                held = nil
-            }
+            guard let request = held, start(request) else { return false }
+            held = nil
+            // The outcome of a sign-in runs in its place.
+            if !access.isWaiting { parser.consume() }
         }
         return false
-    }
-
-    /// Makes the held request wait until the node's users are up to date. Returns nil, as there is nothing to start.
-    private func confirmUsers() -> RESPRequest? {
-        guard let handle else { return nil }
-        access.beginConfirming(on: handle.eventLoop) { refusal in
-            handle.value.access.endConfirming(refusal)
-            handle.value.proceed()
-            handle.value.access.forgetConfirmation()
-        }
-        return nil
     }
 
     /// False when the request has to wait for those in flight.
@@ -302,32 +248,25 @@ extension RESPConnection {
             context?.close(promise: nil)
         case .hello(let wanted):
             // Answers of earlier requests are still to be written in the old version.
-            guard slots.isEmpty else { return false }
-            version = wanted.version ?? version
+            guard answers.count == 0 else { return false }
+            answers.version = wanted.version ?? answers.version
             client.name = wanted.name ?? client.name
-            reply(.greeting(version: version, id: client.id))
+            reply(.greeting(version: answers.version, id: client.id))
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
-            reply(client.answer(request, version: version, channel: context?.channel))
-        case .get(let key):
+            reply(client.answer(request, version: answers.version, channel: context?.channel))
+        case .get:
             guard enter(.reading) else { return false }
-            let ticket = track(newSlot(operations.get, bytes: key.count))
-            service.get(key: key, consistency: .linearizable) { [user = access.user] result in
-                if let user { user.release(result, of: key) { ticket.post($0) } } else { ticket.post(.read(result)) }
+            parser.withArgument(1) { requests.get($0, .linearizable, track(operations.keys.get, bytes: $0.count)) }
+        case .set:
+            guard enter(.writing) else { return false }
+            parser.withKeyAndValue { key, value in
+                requests.put(key: key, value: value, track(operations.keys.put, bytes: key.count + value.count))
             }
-        case .write(let write, let session):
+        case .change(let change):
             guard enter(.writing) else { return false }
-            let ticket = track(
-                newSlot(operations.of(write), bytes: write.byteCount, isNumber: write.isAnsweredByNumber))
-            service.write(write, session: session) { ticket.post(.written($0)) }
-        case .openSession:
-            guard enter(.writing) else { return false }
-            let ticket = track(newSlot(operations.session, isNumber: true))
-            service.openSession(of: access.caller?.sessionOwner) { ticket.post(.written($0)) }
-        case .closeSession(let client):
-            guard enter(.writing) else { return false }
-            let ticket = track(newSlot(operations.session))
-            service.closeSession(client) { ticket.post(.written($0)) }
+            requests.submit(
+                change, track(operations.keys.of(change), bytes: change.byteCount, isNumber: change.isAnsweredByNumber))
         }
         return true
     }
@@ -345,103 +284,58 @@ extension RESPConnection {
 
     /// Joins or opens a phase; false while another kind of request is in flight.
     private func enter(_ wanted: Phase) -> Bool {
-        guard phase == .idle || phase == wanted else { return false }
+        guard answers.inFlight == 0 || phase == wanted else { return false }
         phase = wanted
         return true
     }
 
-    private func newSlot(_ operation: OperationMetrics, bytes: Int = 0, isNumber: Bool = false) -> Slot {
-        Slot(bytes: bytes, isNumber: isNumber, operation: operation, begun: now)
-    }
-
-    /// Opens a slot for a request to the store.
-    private func track(_ slot: Slot) -> Ticket {
-        guard let handle else { preconditionFailure("a request was started on a connection that is closed") }
-        let sequence = headSequence + UInt64(slots.count)
-        inFlight += 1
-        requestBytesInFlight += slot.bytes
-        slots.append(slot)
-        return Ticket(mailbox: mailbox, connection: handle, sequence: sequence)
+    /// Reserves the place of the store's answer.
+    private func track(_ operation: OperationMetrics, bytes: Int, isNumber: Bool = false) -> KeyRequest {
+        var request = KeyRequest(
+            from: self, tag: answers.expect(bytes: bytes, isNumber: isNumber), caller: access.caller,
+            operation: operation, receivedBytes: bytes, begun: now)
+        request.timeout = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
+        return request
     }
 
     /// Answers without asking the store.
     private func reply(_ answer: RESPReply) {
-        replyBytesHeld += answer.size
-        slots.append(
-            Slot(
-                reply: answer, operation: operations.other, begun: now, outcome: answer.isError ? .rejected : .ok))
+        let (outcome, end) = (answer.isError ? RequestOutcome.rejected : .ok, MonotonicClock.now())
+        operations.other.record(since: now, outcome, now: end)
+        operations.other.recordSpan(since: now, outcome, now: end)
+        if case .bulk(let bytes) = answer { operations.other.count(received: 0, sent: bytes.count) }
+        answers.append(answer)
     }
 }
 
 // MARK: - Answers
 
-extension RESPConnection {
-    /// Records the store's result for a request. The mailbox calls it on the event loop.
-    func complete(_ sequence: UInt64, part: Int, with outcome: RESPOutcome) {
-        guard stage == .open else { return }
+extension RESPConnection: KeyClient {
+    func room(for tag: UInt64) -> AnswerRoom {
+        guard stage == .open else { return .gone }
+        if isWritable, answers.hasRoom(for: tag) { return .free }
+        lacksRoom = true
+        return .full
+    }
+
+    func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
+        guard stage == .open else { return 0 }
         isTouched = true
-        switch outcome {
-        case .written(.success(let value)):
-            finish(sequence, with: slot(sequence).isNumber ? .integer(Int(truncatingIfNeeded: value)) : .ok)
-        case .read(.success(let value)):
-            access.caller?.count(bytes: value?.count ?? 0)
-            finish(sequence, with: value.map { .bulk($0) } ?? .null)
-        case .refused(let refusal): finish(sequence, with: RESPReply(refusal), .rejected)
-        case .written(.failure(let failure)), .read(.failure(let failure)):
-            let outcome = RequestOutcome(failure)
-            let name = slot(sequence).operation.nameFailure(outcome, why: "\(failure)")
-            finish(sequence, with: RESPReply(failure: failure, request: name), outcome)
-        }
+        answers.accept(answer, to: tag)
+        return if case .value(let value?) = answer { value.count } else { 0 }
     }
 
-    /// Proceeds once after a batch of completions.
-    func continueIfTouched() {
-        guard isTouched else { return }
+    func sendAnswers() {
+        if isTouched { proceed() }
+    }
+
+    /// Sends the answers that are due, and returns whether there were any. Ends the connection after a final answer.
+    private func writeAnswers(_ context: ChannelHandlerContext) -> Bool {
         isTouched = false
-        proceed()
-    }
-
-    private func slot(_ sequence: UInt64) -> Slot {
-        slots[slots.index(slots.startIndex, offsetBy: Int(sequence - headSequence))]
-    }
-
-    private func finish(_ sequence: UInt64, with answer: RESPReply, _ outcome: RequestOutcome = .ok) {
-        let index = slots.index(slots.startIndex, offsetBy: Int(sequence - headSequence))
-        // The watchdog may have answered in its place.
-        if slots[index].reply == nil {
-            slots[index].reply = answer
-            slots[index].outcome = outcome
-            replyBytesHeld += answer.size
-        }
-        requestBytesInFlight -= slots[index].bytes
-        inFlight -= 1
-        if inFlight == 0 { phase = .idle }
-    }
-
-    /// Writes the answers that are due, and returns whether there were any. Ends the connection after a final answer.
-    private func writeReplies(_ context: ChannelHandlerContext) -> Bool {
-        guard let first = slots.first, first.reply != nil else { return false }
-        var output = context.channel.allocator.buffer(capacity: min(replyBytesHeld + 16, RESPLimits.outputBytesMax))
-        let now = MonotonicClock.now()
-        while let reply = slots.first?.reply {
-            let slot = slots.removeFirst()
-            slot.operation.record(since: slot.begun, slot.outcome, now: now)
-            slot.operation.recordSpan(since: slot.begun, slot.outcome, now: now)
-            slot.operation.count(received: slot.bytes, sent: reply.payloadBytes)
-            headSequence += 1
-            replyBytesHeld -= reply.size
-            reply.write(to: &output, version: version)
-            if reply.endsConnection {
-                context.write(wrapOutboundOut(output), promise: nil)
-                end(context)
-                return true
-            }
-            if output.readableBytes >= RESPLimits.outputBytesMax {
-                context.write(wrapOutboundOut(output), promise: nil)
-                output = context.channel.allocator.buffer(capacity: RESPLimits.outputBytesMax)
-            }
-        }
-        if output.readableBytes > 0 { context.write(wrapOutboundOut(output), promise: nil) }
+        guard stage == .open, let output = answers.drainOutput() else { return false }
+        context.write(wrapOutboundOut(output), promise: nil)
+        if answers.isOver { end(context) } else { context.flush() }
+        answers.reuse(consume output)
         return true
     }
 
@@ -450,8 +344,7 @@ extension RESPConnection {
     private func end(_ context: ChannelHandlerContext) {
         guard stage == .open, let handle else { return }
         stage = .ending
-        slots.removeAll()
-        held = nil
+        dropRequests()
         parser = RESPParser()
         closeWithin(RESPLimits.answerMillisecondsMax, handle: handle)
         let flushed = context.eventLoop.makePromise(of: Void.self)

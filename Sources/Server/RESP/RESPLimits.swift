@@ -22,19 +22,18 @@ enum RESPLimits {
     static let pipelinedRequestsMax = 1024
     /// Bytes of keys and values that one connection may have in flight before the server stops reading.
     static let pipelinedBytesMax = 32 * 1024 * 1024
-    /// Bytes of answers that wait for an earlier one before the server stops starting requests.
-    static let heldReplyBytesMax = 64 * 1024 * 1024
+    /// Bytes of answers that wait for an earlier one before the server stops starting requests and reading values.
+    static let heldReplyBytesMax = 4 * 1024 * 1024
     /// Open connections. A further one gets an error and is closed.
     static let connectionsMax = 10_000
-    /// A parser's buffer that grew beyond this for one big value is given back when it's empty.
-    static let idleBufferBytesMax = 1024 * 1024
+    /// An output buffer that grew beyond this is given back when it's empty.
+    static let idleBufferBytesMax = 16 * 1024
     /// After the last answer the server waits this long for the client to close first, because a reset could discard
     /// answers.
     static let lingerMillisecondsMax: Int64 = 1000
     /// The same while the server shuts down.
     static let shutdownLingerMillisecondsMax: Int64 = 100
-    /// The period of the watchdog, which answers UNKNOWN if the oldest request is unanswered at two checks in a row.
-    /// Also how long a client may take to read the last answers.
+    /// How long a request waits for the store. Also how long a client may take to read the last answers.
     static let answerMillisecondsMax: Int64 = 15_000
     /// Bytes of answers that are collected into one write.
     static let outputBytesMax = 1024 * 1024

@@ -1,7 +1,6 @@
 // The RESP front end as a service: binds, serves, and on shutdown lets every connection answer what is in flight.
 package import Cluster
 package import FrontEndKit
-package import KeyValue
 package import Logging
 package import NIOCore
 package import ServerConfig
@@ -9,7 +8,7 @@ import ServiceLifecycle
 
 package struct RESPListener: Service {
     package let address: ListenAddress
-    let store: any KeyValueService
+    let layer: RequestLayer
     let status: any NodeStatusService
     let group: any EventLoopGroup
     package let requests: RequestMetrics
@@ -19,12 +18,12 @@ package struct RESPListener: Service {
     let logger: Logger
 
     package init(
-        address: ListenAddress, store: any KeyValueService, status: any NodeStatusService, group: any EventLoopGroup,
+        address: ListenAddress, layer: RequestLayer, status: any NodeStatusService, group: any EventLoopGroup,
         requests: RequestMetrics, diagnostics: Diagnostics, connections: ConnectionGate = ConnectionGate(),
-        authenticator: Authenticator = .off, logger: Logger
+        authenticator: Authenticator, logger: Logger
     ) {
         self.address = address
-        self.store = store
+        self.layer = layer
         self.status = status
         self.group = group
         self.requests = requests
@@ -36,7 +35,7 @@ package struct RESPListener: Service {
 
     package func run() async throws {
         let server = try await RESPServer.start(
-            host: address.host, port: address.port, group: group, service: store, status: status,
+            host: address.host, port: address.port, group: group, layer: layer, status: status,
             requests: requests, diagnostics: diagnostics, gate: connections, authenticator: authenticator)
         logger.info("RESP is listening", metadata: ["port": "\(server.port)"])
         try? await gracefulShutdown()

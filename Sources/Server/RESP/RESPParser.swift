@@ -76,18 +76,25 @@ struct RESPParser {
     /// One argument in place.
     func withArgument<Value>(_ index: Int, _ body: (UnsafeRawBufferPointer) -> Value) -> Value {
         let range = progress.ranges[index]
-        let source = isInline ? unquoted : buffer
-        return source.withUnsafeReadableBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+        return withBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+    }
+
+    /// The two arguments after the command's name, in place.
+    func withKeyAndValue(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) {
+        let (key, value) = (progress.ranges[1], progress.ranges[2])
+        withBytes { body(UnsafeRawBufferPointer(rebasing: $0[key]), UnsafeRawBufferPointer(rebasing: $0[value])) }
+    }
+
+    private func withBytes<Value>(_ body: (UnsafeRawBufferPointer) -> Value) -> Value {
+        isInline ? unquoted.withUnsafeReadableBytes(body) : buffer.withUnsafeReadableBytes(body)
     }
 
     /// Drops the parsed command.
     mutating func consume() {
         buffer.moveReaderIndex(forwardBy: progress.offset)
         progress.reset()
-        unquoted.clear()
-        if buffer.readableBytes == 0 {
-            if buffer.capacity > RESPLimits.idleBufferBytesMax { buffer = ByteBuffer() } else { buffer.clear() }
-        }
+        // The channel reads into the same memory again, unless somebody else still holds it.
+        if buffer.readableBytes == 0 { buffer = ByteBuffer() }
     }
 
     /// Parses one line of plain text; false when it isn't whole yet.

@@ -39,12 +39,6 @@ enum RESPReply: Sendable {
         }
     }
 
-    /// Bytes of a value.
-    var payloadBytes: Int {
-        if case .bulk(let bytes) = self { return bytes.count }
-        return 0
-    }
-
     /// Bytes on the wire, roughly.
     var size: Int {
         switch self {
@@ -77,7 +71,7 @@ enum RESPReply: Sendable {
         case .ok, .goodbye: buffer.writeStaticString("+OK\r\n")
         case .pong: buffer.writeStaticString("+PONG\r\n")
         case .null: buffer.writeStaticString(version == 3 ? "_\r\n" : "$-1\r\n")
-        case .bulk(let bytes): Self.writeBulk(bytes, to: &buffer)
+        case .bulk(let bytes): bytes.withUnsafeBytes { Self.writeBulk($0, to: &buffer) }
         case .integer(let value): Self.writeHeader(UInt8(ascii: ":"), value, to: &buffer)
         case .array(let elements):
             Self.writeHeader(UInt8(ascii: "*"), elements.count, to: &buffer)
@@ -90,7 +84,7 @@ enum RESPReply: Sendable {
                 Self.writeHeader(UInt8(ascii: "*"), pairs.count * 2, to: &buffer)
             }
             for (name, value) in pairs {
-                Self.writeBulk(name.utf8, to: &buffer)
+                RESPReply.bulk(Array(name.utf8)).write(to: &buffer, version: version)
                 value.write(to: &buffer, version: version)
             }
         case .status(let text): Self.writeLine(UInt8(ascii: "+"), text, to: &buffer)
@@ -106,23 +100,39 @@ enum RESPReply: Sendable {
     }
 
     /// `$length\r\n bytes \r\n`
-    static func writeBulk(_ bytes: some Collection<UInt8>, to buffer: inout ByteBuffer) {
-        writeHeader(UInt8(ascii: "$"), bytes.count, to: &buffer)
-        buffer.writeBytes(bytes)
-        buffer.writeStaticString("\r\n")
+    static func writeBulk(_ bytes: UnsafeRawBufferPointer, to buffer: inout ByteBuffer) {
+        // The space asked for holds the longest header, the bytes and the line break.
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: headerBytesMax + bytes.count + 2) { space in
+            let start = storeHeader(UInt8(ascii: "$"), bytes.count, in: space)
+            UnsafeMutableRawBufferPointer(rebasing: space[start...]).copyMemory(from: bytes)
+            space[start + bytes.count] = UInt8(ascii: "\r")
+            space[start + bytes.count + 1] = UInt8(ascii: "\n")
+            return start + bytes.count + 2
+        }
     }
 
     /// A type byte, a number and a line break, without making a String of the number.
     static func writeHeader(_ type: UInt8, _ number: Int, to buffer: inout ByteBuffer) {
-        buffer.writeInteger(type)
-        if number < 0 { buffer.writeInteger(UInt8(ascii: "-")) }
-        var divisor: UInt = 1
-        let magnitude = number.magnitude
-        while magnitude / divisor >= 10 { divisor *= 10 }
-        while divisor > 0 {
-            buffer.writeInteger(UInt8(ascii: "0") + UInt8(magnitude / divisor % 10))
-            divisor /= 10
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: headerBytesMax) { storeHeader(type, number, in: $0) }
+    }
+
+    /// A type byte, a sign, 19 digits and a line break.
+    private static var headerBytesMax: Int { 23 }
+
+    /// Returns the bytes used.
+    private static func storeHeader(_ type: UInt8, _ number: Int, in space: UnsafeMutableRawBufferPointer) -> Int {
+        space[0] = type
+        space[1] = UInt8(ascii: "-")
+        let first = number < 0 ? 2 : 1
+        var (end, rest) = (first + 1, number.magnitude)
+        while rest >= 10 { (end, rest) = (end + 1, rest / 10) }
+        rest = number.magnitude
+        for place in (first..<end).reversed() {
+            space[place] = UInt8(ascii: "0") + UInt8(rest % 10)
+            rest /= 10
         }
-        buffer.writeStaticString("\r\n")
+        space[end] = UInt8(ascii: "\r")
+        space[end + 1] = UInt8(ascii: "\n")
+        return end + 2
     }
 }

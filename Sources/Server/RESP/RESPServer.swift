@@ -2,7 +2,6 @@
 // the part of Redis's protocol that a key-value store needs; it must never keep a connection open past `close()`.
 import Cluster
 import FrontEndKit
-import KeyValue
 import NIOCore
 import NIOPosix
 import ServerConfig
@@ -11,7 +10,7 @@ import Synchronization
 /// A running RESP front end.
 ///
 /// ```
-/// let resp = try await RESPServer.start(host: "127.0.0.1", port: 6379, group: group, service: store, status: node)
+/// let resp = try await RESPServer.start(host: "127.0.0.1", port: 6379, group: group, layer: layer, status: node, …)
 /// ...
 /// await resp.close()
 /// ```
@@ -70,23 +69,18 @@ final class RESPServer: Sendable {
 
     /// Binds the listener and serves.
     ///
-    /// Port 0 selects a free port. `service` must answer every call within its own deadlines, and apply one thread's
-    /// writes to the same key in submission order. A connection beyond `connectionsMax` gets an error and is closed.
+    /// Port 0 selects a free port. A connection beyond `connectionsMax` gets an error and is closed.
     /// `gate` applies the shared connection limits and TLS; `diagnostics` receives accept failures.
     /// - Throws: `CommandError` with a sentence that names the address, when it can't be bound.
     static func start(
-        host: String, port: Int, group: any EventLoopGroup, service: any KeyValueService,
+        host: String, port: Int, group: any EventLoopGroup, layer: RequestLayer,
         status: any NodeStatusService, connectionsMax: Int = RESPLimits.connectionsMax,
         requests: RequestMetrics = RequestMetrics(),
         diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate(),
-        authenticator: Authenticator = .off
+        authenticator: Authenticator
     ) async throws -> RESPServer {
         let connections = Connections(most: connectionsMax)
         let operations = RESPOperations(requests)
-        var mailboxes: [ObjectIdentifier: CompletionMailbox] = [:]
-        for loop in group.makeIterator() {
-            mailboxes[ObjectIdentifier(loop)] = CompletionMailbox(eventLoop: loop)
-        }
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -99,21 +93,18 @@ final class RESPServer: Sendable {
                 .writeBufferWaterMark,
                 value: .init(low: RESPLimits.outputBytesMax / 4, high: RESPLimits.outputBytesMax)
             )
-            .childChannelInitializer { [mailboxes] channel in
+            .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     guard connections.admit(channel) else {
                         try gate.accept(channel, on: .resp)
                         let refusal = LastWords("-ERR max number of clients reached\r\n")
                         return try channel.pipeline.syncOperations.addHandler(refusal)
                     }
-                    guard let mailbox = mailboxes[ObjectIdentifier(channel.eventLoop)] else {
-                        preconditionFailure("a connection was put on a loop outside the listener's group")
-                    }
                     try ConnectionMeter.install(on: channel, requests.resp)
                     try gate.accept(channel, on: .resp)
                     try channel.pipeline.syncOperations.addHandler(
                         RESPConnection(
-                            service: service, status: status, mailbox: mailbox, id: connections.nextID(),
+                            requests: layer.requests(on: channel.eventLoop), status: status, id: connections.nextID(),
                             operations: operations, authenticator: authenticator))
                 }
             }

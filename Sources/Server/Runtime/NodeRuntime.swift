@@ -67,7 +67,7 @@ package final class NodeRuntime: Sendable {
 
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
-        var keyValue: any KeyValueService
+        var keyValue: any KeyValueBatchService
         var broker: any BrokerService & TimeIndexService
         package var topics: any TopicAdministration
         var consumerGroups: ReplicatedGroups

@@ -33,43 +33,13 @@ package final class ServiceGate: Sendable {
     /// Avoids copying all of `Services`, because a secured node reads this on every request.
     package var access: (any GuardedAccessService)? { services.withLock { $0?.access } }
 
+    /// The store for the request layer.
+    package var keyValue: Result<any KeyValueBatchService, RequestError> {
+        current.map { .success($0.keyValue) } ?? .failure(notYet)
+    }
+
     package var notYet: RequestError {
         .unavailable(directory.cluster == nil ? directory.formingSentence : "the node is starting")
-    }
-}
-
-extension ServiceGate: KeyValueService {
-    package func write(
-        _ write: KeyValueWrite, session: WriteSequence?,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        guard let current else { return completion(.failure(notYet)) }
-        current.keyValue.write(write, session: session, completion: completion)
-    }
-
-    package func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        openSession(of: nil, completion: completion)
-    }
-
-    package func openSession(
-        of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        guard let current else { return completion(.failure(notYet)) }
-        current.keyValue.openSession(of: owner, completion: completion)
-    }
-
-    package func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
-    {
-        guard let current else { return completion(.failure(notYet)) }
-        current.keyValue.closeSession(client, completion: completion)
-    }
-
-    package func get(
-        key: [UInt8], consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
-    ) {
-        guard let current else { return completion(.failure(notYet)) }
-        current.keyValue.get(key: key, consistency: consistency, completion: completion)
     }
 }
 

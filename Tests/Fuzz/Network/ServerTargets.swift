@@ -10,6 +10,7 @@ import StrataNode
 import StrataProtocol
 import SwiftProtobuf
 
+@testable import FrontEndKit
 @testable import GRPCFrontEnd
 @testable import HTTPFrontEnd
 @testable import PeerNetworking
@@ -145,31 +146,29 @@ private func parse(_ chunks: [[UInt8]]) -> (commands: [[[UInt8]]], error: RESPPr
 }
 
 /// A store that answers at once, so that everything happens on this thread.
-private final class NoStore: KeyValueService {
-    func write(
-        _ write: KeyValueWrite, session: WriteSequence?,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+final class NoStore: KeyValueBatchService {
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {
+        for (place, run) in runs.enumerated() { completion(place, .success(run.payload.count % 2 == 0 ? 1 : .max)) }
+    }
+
+    func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { consistency == .stale }
+
+    func confirm(
+        _ consistency: ReadConsistency, reads: Int,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        switch write {
-        case .increment(_, let by): completion(.success(UInt64(bitPattern: by)))
-        case .deleteCounting(let keys): completion(.success(UInt64(keys.count)))
-        default: completion(write.key.isEmpty ? .failure(.invalid(.emptyKey, "empty")) : .success(1))
-        }
+        completion(.success(()))
     }
 
-    func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        completion(.success(.max))
+    func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        if key.count % 3 > 0 { body(key.count.isMultiple(of: 2) ? nil : key) }
+        return key.count % 3 > 0
     }
 
-    func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        completion(.success(0))
-    }
-
-    func get(
-        key: [UInt8], consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
+    func read(
+        _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
-        completion(.success(key.count.isMultiple(of: 2) ? nil : key))
+        completion(keys.prefix(2).map { .success($0) })
     }
 }
 
@@ -187,7 +186,8 @@ private func talk(_ mutator: inout Mutator) throws {
     let loop = EmbeddedEventLoop()
     let channel = EmbeddedChannel(loop: loop)
     let connection = RESPConnection(
-        service: NoStore(), status: NoNode(), mailbox: CompletionMailbox(eventLoop: loop), id: 1)
+        requests: RequestLayer { .success(NoStore()) }.requests(on: loop), status: NoNode(), id: 1,
+        operations: RESPOperations(RequestMetrics()), authenticator: .off)
     try channel.pipeline.syncOperations.addHandler(connection)
     try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     for chunk in cut(bytes, &mutator) where channel.isActive {

@@ -1,8 +1,8 @@
 // The bounds on what strangers and users without permissions can make a node hold.
+import GRPCCore
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1
-import NIOHTTP2
 import SuiteTraits
 import Testing
 
@@ -26,14 +26,10 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func onlyUnfinishedMessagesCount(isFinished: Bool) throws {
-        let budget = SharedBudget(totalMax: 3)
-        let stream = EmbeddedChannel(handler: MessageLimit(bytesMax: 100, account: (budget, stranger(1))))
+        let call = ServiceCall(path: "/", metadata: [:], bytesMax: 100, on: stranger(1)) {}
         let frames: [[UInt8]] = [[0, 0, 0, 0, 4, 1, 2], isFinished ? [3, 4] : [3]]
-        for bytes in frames {
-            try stream.writeInbound(HTTP2Frame.FramePayload.data(.init(data: .byteBuffer(ByteBuffer(bytes: bytes)))))
-        }
-        #expect((budget.acquire(2, for: stranger(2)) == nil) == isFinished)
-        _ = try stream.finish()
+        let held = try frames.map { try call.receive(ByteBuffer(bytes: $0), padding: 0, isLast: false) }
+        #expect(held == [2, isFinished ? 0 : 3])
     }
 
     @Test func aStrangerPipelinesFewRequests() throws {

@@ -5,6 +5,7 @@ import NIOHTTP1
 import SuiteTraits
 import Testing
 
+@testable import FrontEndKit
 @testable import HTTPFrontEnd
 @testable import RESPFrontEnd
 
@@ -41,8 +42,10 @@ private final class FullSocket: ChannelOutboundHandler {
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         let pipeline = channel.pipeline.syncOperations
         if ending == .respQuit {
-            let mailbox = CompletionMailbox(eventLoop: channel.eventLoop)
-            try pipeline.addHandler(RESPConnection(service: FakeStore(), status: FakeNode(), mailbox: mailbox, id: 1))
+            try pipeline.addHandler(
+                RESPConnection(
+                    requests: FakeStore().layer.requests(on: channel.eventLoop), status: FakeNode(), id: 1,
+                    operations: RESPOperations(RequestMetrics()), authenticator: .off))
             try channel.writeInbound(ByteBuffer(string: "QUIT\r\n"))
         } else {
             try pipeline.addHandler(HTTPConnectionHandler())

@@ -184,12 +184,9 @@ import Testing
     /// A stopping node ends following streams at once, with a reason. It does not wait for their fetches to time out.
     @Test func followingEndsWithAReasonWhenTheNodeStops() async throws {
         let broker = FakeBroker()
-        let server = GRPCServer(
-            transport: try GRPCServerSettings.transport(address: ListenAddress(parsing: "127.0.0.1:0")),
-            services: [BrokerGRPCService(broker: broker)])
+        let (port, server) = try await bindGRPC([BrokerGRPCService(broker: broker)])
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await server.serve() }
-            let port = try await server.listeningAddress?.ipv4?.port ?? 0
             try await withLoopbackClient(port: port) { client in
                 let client = Client(wrapping: client)
                 _ = try await client.createTopic(.with { $0.name = "events" })

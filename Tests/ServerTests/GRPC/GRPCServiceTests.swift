@@ -6,6 +6,7 @@ import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2
 import KeyValue
+import Logging
 import Records
 import StrataProtocol
 import SuiteTraits
@@ -20,28 +21,37 @@ import Testing
 
 typealias LoopbackTransport = HTTP2ClientTransport.Posix
 
+/// Binds a free port for the services and the store.
+func bindGRPC(
+    _ services: [any RegistrableRPCService], _ store: FakeStore = FakeStore(),
+    operations: GRPCOperations = GRPCOperations(), authenticator: Authenticator = .off
+) async throws -> (port: Int, server: GRPCServer<GRPCTransport>) {
+    let (transport, server) = try await GRPCListener(
+        address: ListenAddress(parsing: "127.0.0.1:0"), services: services, layer: store.layer, operations: operations,
+        connections: ConnectionMetrics(), diagnostics: Diagnostics(), logger: Logger(label: "test"),
+        access: AccessInterceptor(authenticator: authenticator, rules: GRPCRules())
+    ).bind()
+    return (transport.port, server)
+}
+
 /// Serves the services on a free port while `body` runs.
 func withGRPCServices(
     _ broker: FakeBroker, _ store: FakeStore = FakeStore(), operations: GRPCOperations = GRPCOperations(),
     beside others: [any RegistrableRPCService] = [], authenticator: Authenticator = .off,
     _ body: @escaping @Sendable (Int) async throws -> Void
 ) async throws {
-    let server = GRPCServer(
-        transport: try GRPCServerSettings.transport(address: ListenAddress(parsing: "127.0.0.1:0")),
-        services: [BrokerGRPCService(broker: broker, operations: operations), KeyValueGRPCService(keyValue: store)]
-            + others,
-        interceptorPipeline: operations.interceptors
-            + AccessInterceptor(authenticator: authenticator, rules: GRPCRules()).pipeline)
+    let (port, server) = try await bindGRPC(
+        [BrokerGRPCService(broker: broker, operations: operations)] + others, store, operations: operations,
+        authenticator: authenticator)
     try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await server.serve() }
-        let port = try await server.listeningAddress?.ipv4?.port ?? 0
         do {
             try await body(port)
         } catch {
             group.cancelAll()
             throw error
         }
-        server.beginGracefulShutdown()
+        group.cancelAll()
         try await group.waitForAll()
     }
 }

@@ -100,12 +100,9 @@ private final class FakeGroups: ConsumerGroupService {
     private func withGroups(
         _ groups: FakeGroups = FakeGroups(), _ body: @escaping @Sendable (Groups) async throws -> Void
     ) async throws {
-        let server = GRPCServer(
-            transport: try GRPCServerSettings.transport(address: ListenAddress(parsing: "127.0.0.1:0")),
-            services: [GroupsGRPCService(groups: groups)])
+        let (port, server) = try await bindGRPC([GroupsGRPCService(groups: groups)])
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await server.serve() }
-            let port = try await server.listeningAddress?.ipv4?.port ?? 0
             try await withLoopbackClient(port: port) { try await body(Groups(wrapping: $0)) }
             server.beginGracefulShutdown()
             try await tasks.waitForAll()

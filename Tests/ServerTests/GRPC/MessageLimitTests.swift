@@ -4,9 +4,6 @@ import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2
 import NIOCore
-import NIOEmbedded
-import NIOHPACK
-import NIOHTTP2
 import StrataProtocol
 import SuiteTraits
 import SwiftProtobuf
@@ -73,23 +70,14 @@ import Testing
         }
         let run = message(3) + message(0) + message(100) + message(101)
         for step in 1...run.count {
-            let channel = EmbeddedChannel(handler: MessageLimit(bytesMax: 100))
-            for start in stride(from: 0, to: run.count, by: step) {
-                let bytes = run[start..<min(start + step, run.count)]
-                try channel.writeInbound(
-                    HTTP2Frame.FramePayload.data(.init(data: .byteBuffer(ByteBuffer(bytes: bytes)))))
+            var reader = MessageReader(bytesMax: 100)
+            let error = #expect(throws: RPCError.self) {
+                for start in stride(from: 0, to: run.count, by: step) {
+                    try reader.append(ByteBuffer(bytes: run[start..<min(start + step, run.count)]))
+                }
             }
-            guard case .headers(let trailers)? = try channel.readOutbound(as: HTTP2Frame.FramePayload.self) else {
-                Issue.record("step \(step): no trailers")
-                continue
-            }
-            #expect(trailers.endStream && trailers.headers.first(name: "grpc-status") == "8")
-            #expect(trailers.headers.first(name: "grpc-message")?.contains("101 bytes; at most 100") == true)
-            guard case .rstStream(.noError)? = try channel.readOutbound(as: HTTP2Frame.FramePayload.self) else {
-                Issue.record("step \(step): the client is not asked to stop")
-                continue
-            }
-            _ = try channel.finish(acceptAlreadyClosed: true)
+            #expect(error?.code == .resourceExhausted && error?.message.contains("101 bytes; at most 100") == true)
+            #expect((0..<4).map { _ in reader.next()?.count } == [3, 0, 100, nil])
         }
     }
 }

@@ -25,8 +25,9 @@ import Testing
         let group = MultiThreadedEventLoopGroup.singleton
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
-            address: ListenAddress(host: "127.0.0.1", port: 0), store: store, node: FakeNode(), hashes: hashes,
-            pending: PendingRequests(group: group), group: group, logger: logger, metrics: { "strata_up 1\n" },
+            address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: FakeNode(), hashes: hashes,
+            pending: PendingRequests(group: group), group: group, logger: logger, authenticator: .off,
+            metrics: { "strata_up 1\n" },
             onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))
         try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -45,6 +46,23 @@ import Testing
         let client = try LoopbackClient(port: port)
         try await client.send(bytes)
         return try await client.receiveAll()
+    }
+
+    /// Requests for keys are answered on the event loop, the others and those with a mistake by Hummingbird.
+    @Test func pipelinedRequestsKeepTheirOrderOnBothWays() async throws {
+        try await withServer(FakeStore(writeMilliseconds: 2)) { port in
+            let targets = ["/put?key=k&val=1", "/get?key=k", "/get?kye=k", "/get?key=none", "/healthz", "/get?key=k"]
+            for first in targets.indices {
+                let sent = targets[first...] + targets
+                let client = try LoopbackClient(port: port)
+                try await client.send(sent.map { "GET \($0) HTTP/1.1\r\nHost: localhost\r\n\r\n" }.joined())
+                client.closeSending()
+                let answers = try await client.receiveAll().split(separator: "HTTP/1.1 ")
+                let expected = sent.map { $0.contains("kye") ? "400" : $0.contains("none") ? "404" : "200" }
+                #expect(answers.map { String($0.prefix(3)) } == expected)
+                #expect(answers.allSatisfy { $0.contains(/Date: \w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT/) })
+            }
+        }
     }
 
     private func ask(_ port: Int, _ line: String, _ body: String = "", fields: String = "") async throws -> String {

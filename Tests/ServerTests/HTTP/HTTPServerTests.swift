@@ -57,9 +57,9 @@ import Testing
         let group = MultiThreadedEventLoopGroup.singleton
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
-            address: ListenAddress(host: "127.0.0.1", port: 0), store: store, node: node, hashes: FakeHashes(),
-            cluster: cluster, pending: PendingRequests(group: group), group: group, logger: logger, requests: requests,
-            metrics: { "strata_up 1\n" },
+            address: ListenAddress(host: "127.0.0.1", port: 0), layer: store.layer, node: node, hashes: FakeHashes(),
+            cluster: cluster, pending: PendingRequests(group: group), group: group, logger: logger,
+            authenticator: .off, requests: requests, metrics: { "strata_up 1\n" },
             onListening: { port.yield($0) })
         let services = ServiceGroup(configuration: .init(services: [server], logger: logger))
         try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -290,9 +290,10 @@ import Testing
         try await withServer { port in
             let group = MultiThreadedEventLoopGroup.singleton
             let second = HTTPServer(
-                address: ListenAddress(host: "127.0.0.1", port: port), store: FakeStore(), node: FakeNode(),
+                address: ListenAddress(host: "127.0.0.1", port: port), layer: FakeStore().layer, node: FakeNode(),
                 hashes: FakeHashes(),
-                pending: PendingRequests(group: group), group: group, logger: Logger(label: "test"), metrics: { "" })
+                pending: PendingRequests(group: group), group: group, logger: Logger(label: "test"),
+                authenticator: .off, metrics: { "" })
             let error = await #expect(throws: CommandError.self) { try await second.run() }
             #expect(error?.description.contains("127.0.0.1:\(port): Address already in use") == true)
         }

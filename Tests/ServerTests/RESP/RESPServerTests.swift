@@ -19,8 +19,8 @@ import Testing
         _ store: FakeStore = FakeStore(), _ body: (Int, FakeStore) async throws -> Void
     ) async throws {
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, service: store,
-            status: FakeNode())
+            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            status: FakeNode(), authenticator: .off)
         do {
             try await body(server.port, store)
         } catch {
@@ -165,7 +165,7 @@ import Testing
         ("SESSION 77 SEQ 1 GET a\r\n", "-ERR a session's write is SET, DEL, DELETE, INCR, INCRBY, DECR or DECRBY\r\n"),
         ("SESSION +77 SEQ 1 SET a b\r\n", Self.sessionSyntax), ("SESSION 77 SEQ 01 SET a b\r\n", Self.sessionSyntax),
         ("SESSION x SEQ 1 SET a b\r\n", Self.sessionSyntax), ("SESSION 77 SEQ 1 ACK 1\r\n", Self.sessionSyntax),
-        ("GET \"\"\r\n", "-ERR the key is empty; give it at least one byte\r\n"),
+        ("GET \"\"\r\n", "-ERR the key is empty; give one of 1 to 65536 bytes\r\n"),
     ]
 
     @Test(arguments: conversations)
@@ -298,8 +298,8 @@ import Testing
 
     @Test func aConnectionTooManyIsToldSo() async throws {
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, service: FakeStore(),
-            status: FakeNode(), connectionsMax: 1)
+            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: FakeStore().layer,
+            status: FakeNode(), connectionsMax: 1, authenticator: .off)
         let first = try LoopbackClient(port: server.port)
         try await first.send("PING\r\n")
         #expect(try await first.expect("+PONG\r\n"))
@@ -343,6 +343,22 @@ import Testing
             let answers = try await client.receive(count * 5)
             #expect(answers.count == count * 5)
             #expect(store.revision == UInt64(count))
+        }
+    }
+
+    @Test(arguments: ["memory", "disk"]) func answersDoNotPileUpForAClientThatDoesNotRead(key: String) async throws {
+        let (store, value, count) = (FakeStore(), [UInt8](repeating: 7, count: 1 << 18), 400)
+        store.set(key, value)
+        try await withServer(store) { port, _ in
+            let client = try LoopbackClient(port: port)
+            try await client.send(String(repeating: "GET \(key)\r\nGET none\r\n", count: count))
+            for received in 0..<count {
+                #expect(try await client.expect("$\(value.count)\r\n"))
+                #expect(try await client.receive(value.count).count == value.count)
+                #expect(try await client.expect("\r\n$-1\r\n"))
+                // The sockets' own buffers hold some too.
+                try #require(store.bytesRead - received * value.count < 48 << 20)
+            }
         }
     }
 
@@ -403,8 +419,8 @@ import Testing
         let (store, requests) = (FakeStore(), RequestMetrics())
         store.fail("busy", with: .unavailable("try again"))
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, service: store,
-            status: FakeNode(), requests: requests)
+            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            status: FakeNode(), requests: requests, authenticator: .off)
         let client = try LoopbackClient(port: server.port)
         let (question, answer) = ("SET k v\r\nGET k\r\nGET\r\nPING\r\nSET busy v\r\n", "+OK\r\n$1\r\nv\r\n-ERR")
         try await client.send(question)
@@ -432,8 +448,8 @@ import Testing
     @Test func closingAnswersWhatIsInFlight() async throws {
         let store = FakeStore(writeMilliseconds: 30)
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, service: store,
-            status: FakeNode())
+            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+            status: FakeNode(), authenticator: .off)
         let client = try LoopbackClient(port: server.port)
         try await client.send("SET k v\r\n")
         try #require(try await until { store.callCount > 0 })
@@ -445,8 +461,8 @@ import Testing
         try await withServer { port, store in
             let error = await #expect(throws: CommandError.self) {
                 _ = try await RESPServer.start(
-                    host: "127.0.0.1", port: port, group: MultiThreadedEventLoopGroup.singleton, service: store,
-                    status: FakeNode())
+                    host: "127.0.0.1", port: port, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
+                    status: FakeNode(), authenticator: .off)
             }
             #expect(error?.description.contains("127.0.0.1:\(port)") == true)
         }

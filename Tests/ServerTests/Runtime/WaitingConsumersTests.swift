@@ -118,8 +118,9 @@ import Testing
         var count = 0
         let isReached = try await until {
             let key = Array("k\(count)".utf8)
-            services.keyValue.write(
-                .put(key: key, value: [UInt8](repeating: 1, count: 8 * 1024)), session: nil, completion: { _ in })
+            var writes = KeyValueWrites()
+            try? writes.append(.write(.put(key: key, value: [UInt8](repeating: 1, count: 8 * 1024)), session: nil))
+            services.keyValue.propose(writes.drain()) { _, _ in }
             count += 1
             return disk.isReached
         }

@@ -19,6 +19,10 @@ import Testing
             for service in file.service where service.name != "Peer" {
                 for method in service.method {
                     let name = "\(file.package).\(service.name)"
+                    if service.name == "KeyValue" {
+                        #expect(KeyMethod.byPath["/\(name)/\(method.name)"] != nil, "the request layer checks it")
+                        continue
+                    }
                     // A descriptor may carry the type of its call, which is then a part of its identity.
                     let found = ([nil] + MethodDescriptor.RPCType.allCases.map(Optional.some)).compactMap {
                         rules[MethodDescriptor(fullyQualifiedService: name, method: method.name, type: $0)]?.shape
@@ -34,7 +38,7 @@ import Testing
     @Test func pipelinedCommandsAreJudgedInOrder() async throws {
         let (users, store) = (try await FakeUsers(), FakeStore())
         let server = try await RESPServer.start(
-            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, service: store,
+            host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,
             status: FakeNode(), authenticator: users.authenticator())
         let steps = [
             ("HELLO 3", "-NOAUTH"), ("AUTH ada guess", "-WRONGPASS"), ("SET a/0 x", "-NOAUTH"),

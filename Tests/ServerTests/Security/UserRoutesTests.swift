@@ -75,7 +75,7 @@ import Testing
     @Test func usersAreManagedOverHTTP() async throws {
         let (ports, port) = AsyncStream<Int>.makeStream()
         let server = HTTPServer(
-            address: ListenAddress(host: "127.0.0.1", port: 0), store: FakeStore(), node: FakeNode(),
+            address: ListenAddress(host: "127.0.0.1", port: 0), layer: FakeStore().layer, node: FakeNode(),
             hashes: FakeHashes(), pending: .shared, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
             authenticator: routes.authenticator, routes: [routes.add], connections: routes.authenticator.connections,
             metrics: { "" }, onListening: { port.yield($0) })

@@ -3,12 +3,16 @@
 // names.
 import Cluster
 import Dispatch
-import KeyValue
+import Storage
 import StrataNode
 import Synchronization
 
-/// An in-memory `KeyValueService`. Writes are applied in the order of the calls; reads run beside them.
-final class FakeStore: KeyValueService {
+@testable import FrontEndKit
+@testable import KeyValue
+
+/// An in-memory store. Writes are applied in the order of the calls; reads run beside them. Keys that begin with
+/// `disk`, and those with a fault, are not "in memory".
+final class FakeStore: KeyValueBatchService {
     private struct State {
         var values: [[UInt8]: [UInt8]] = [:]
         var revision: UInt64 = 0
@@ -16,6 +20,7 @@ final class FakeStore: KeyValueService {
         var readsInFlight = 0
         var readsInFlightMost = 0
         var callCount = 0
+        var bytesRead = 0
         var sequences: [WriteSequence] = []
         var isStalled = false
         var stalled: [@Sendable () -> Void] = []
@@ -32,6 +37,9 @@ final class FakeStore: KeyValueService {
         self.readMilliseconds = readMilliseconds
     }
 
+    /// A new request layer in front of this store.
+    var layer: RequestLayer { RequestLayer { .success(self) } }
+
     /// Makes every request for this key fail with `error`.
     func fail(_ key: String, with error: RequestError) {
         state.withLock { $0.faults[Array(key.utf8)] = error }
@@ -46,6 +54,9 @@ final class FakeStore: KeyValueService {
     }
 
     var revision: UInt64 { state.withLock { $0.revision } }
+    /// The size of all values that were handed out.
+    var bytesRead: Int { state.withLock { $0.bytesRead } }
+    /// The writes and reads that have arrived.
     var callCount: Int { state.withLock { $0.callCount } }
     /// The most reads that were in flight together.
     var readsInFlightMost: Int { state.withLock { $0.readsInFlightMost } }
@@ -64,79 +75,93 @@ final class FakeStore: KeyValueService {
         for work in held { work() }
     }
 
-    func write(
-        _ write: KeyValueWrite, session: WriteSequence?,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        let key = write.key
-        if let session { state.withLock { $0.sequences.append(session) } }
-        if case .deleteCounting(let keys) = write,
-            let error = state.withLock({ state in
-                keys.compactMap { Self.problem($0, 0) ?? state.faults[$0] }.first
-            })
-        {
-            return completion(.failure(error))
-        }
-        self.write(key, completion) { state in
-            switch write {
-            case .put(_, let value): state.values[key] = value
-            case .delete: state.values[key] = nil
-            case .increment(_, let by):
-                let number = (Int64(String(decoding: state.values[key] ?? [48], as: UTF8.self)) ?? 0) + by
-                state.values[key] = Array(String(number).utf8)
-                return UInt64(bitPattern: number)
-            case .deleteCounting(let keys):
-                return UInt64(keys.count { state.values.removeValue(forKey: $0) != nil })
-            }
-            return nil
-        }
-    }
-
-    func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        completion(.success(77))
-    }
-
-    func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        completion(.success(0))
-    }
-
     /// The session sequence numbers of the writes received.
     var sequences: [WriteSequence] { state.withLock { $0.sequences } }
 
-    func get(
-        key: [UInt8], consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {
+        for (place, run) in runs.enumerated() {
+            submit(run.count, on: writes, after: writeMilliseconds) {
+                completion(
+                    place,
+                    self.state.withLock { state in Result { () throws(RequestError) in try Self.apply(run, &state) } })
+            }
+        }
+    }
+
+    private static func apply(_ run: WriteRun, _ state: inout State) throws(RequestError) -> UInt64 {
+        let command =
+            CommandList.decode(run.payload[...])?.commands.first
+            ?? KeyValueCommand(action: .write((try? WriteBatch(validating: run.payload)) ?? WriteBatch()))
+        if let session = command.session { state.sequences.append(session) }
+        func check(_ keys: [[UInt8]]) throws(RequestError) {
+            if let error = keys.compactMap({ state.faults[$0] }).first { throw error }
+        }
+        switch command.action {
+        case .openSession, .openOwnedSession: return 77
+        case .closeSession: return 0
+        case .write(let batch):
+            try check(batch.map(\.key))
+            for write in batch { state.values[write.key] = write.kind == .put ? write.value : nil }
+            defer { state.revision += UInt64(batch.count) }
+            return state.revision + 1
+        case .increment(let key, let by):
+            try check([key])
+            let number = (Int64(String(decoding: state.values[key] ?? [48], as: UTF8.self)) ?? 0) + by
+            state.values[key] = Array(String(number).utf8)
+            state.revision += 1
+            return UInt64(bitPattern: number)
+        case .deleteCounting(let keys):
+            try check(keys)
+            state.revision += 1
+            return UInt64(keys.count { state.values.removeValue(forKey: $0) != nil })
+        }
+    }
+
+    func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { false }
+
+    func confirm(
+        _ consistency: ReadConsistency, reads count: Int,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         state.withLock { state in
-            state.readsInFlight += 1
+            state.readsInFlight += count
             state.readsInFlightMost = max(state.readsInFlightMost, state.readsInFlight)
         }
-        submit(on: reads, after: readMilliseconds) {
-            completion(
-                self.state.withLock { state -> Result<[UInt8]?, RequestError> in
-                    state.readsInFlight -= 1
-                    if let error = Self.problem(key, 0) ?? state.faults[key] { return .failure(error) }
-                    return .success(state.values[key])
-                })
+        submit(count, on: reads, after: readMilliseconds) {
+            self.state.withLock { $0.readsInFlight -= count }
+            completion(.success(()))
         }
     }
 
-    private func write(
-        _ key: [UInt8], _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void,
-        _ change: @escaping @Sendable (inout State) -> UInt64?
+    private func value(of key: [UInt8]) -> Result<[UInt8]?, RequestError> {
+        state.withLock { state in
+            state.bytesRead += state.values[key]?.count ?? 0
+            return state.faults[key].map { .failure($0) } ?? .success(state.values[key])
+        }
+    }
+
+    func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard !key.starts(with: "disk".utf8), case .success(let value) = value(of: Array(key)) else { return false }
+        if let value { value.withUnsafeBytes { body($0) } } else { body(nil) }
+        return true
+    }
+
+    func read(
+        _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
-        submit(on: writes, after: writeMilliseconds) {
-            completion(
-                self.state.withLock { state -> Result<UInt64, RequestError> in
-                    if let error = Self.problem(key, 0) ?? state.faults[key] { return .failure(error) }
-                    let answer = change(&state)
-                    state.revision += 1
-                    return .success(answer ?? state.revision)
-                })
+        reads.async {
+            var (results, bytes) = ([Result<[UInt8]?, RequestError>](), 0)
+            for key in keys where bytes < bytesMax {
+                results.append(self.value(of: key))
+                if case .success(let value?)? = results.last { bytes += value.count }
+            }
+            completion(results)
         }
     }
 
-    private func submit(on queue: DispatchQueue, after milliseconds: Int, _ work: @escaping @Sendable () -> Void) {
+    private func submit(
+        _ count: Int, on queue: DispatchQueue, after milliseconds: Int, _ work: @escaping @Sendable () -> Void
+    ) {
         let run: @Sendable () -> Void = {
             if milliseconds == 0 {
                 queue.async(execute: work)
@@ -145,19 +170,11 @@ final class FakeStore: KeyValueService {
             }
         }
         let isStalled = state.withLock { state in
-            state.callCount += 1
+            state.callCount += count
             if state.isStalled { state.stalled.append(run) }
             return state.isStalled
         }
         if !isStalled { run() }
-    }
-
-    private static func problem(_ key: [UInt8], _ valueBytes: Int) -> RequestError? {
-        if key.isEmpty { return .invalid(.emptyKey, "the key is empty; give it at least one byte") }
-        if key.count > KeyValueLimits.keyBytesMax {
-            return .invalid(.keyTooLong, "the key has \(key.count) bytes; \(KeyValueLimits.keyBytesMax) are allowed")
-        }
-        return nil
     }
 }
 

@@ -129,6 +129,25 @@ package final class Authenticator: Sendable {
         }
     }
 
+    /// Identifies the sender of a gRPC or HTTP request by its `authorization` field, and remembers the caller.
+    package func identify(_ field: String?, on connection: AcceptedConnection) async -> Result<Caller, AccessRefusal> {
+        let origin = RequestOrigin(connection, on: connection.listener)
+        let result = await attempt(field.map { Credentials(authorization: $0) }, from: origin)
+        if case .success(let caller) = result { connection.remember(caller, identifiedBy: field) }
+        return result
+    }
+
+    /// The caller, if ``identify(_:on:)`` has found it for the same field and its credentials still hold.
+    package func knownCaller(_ field: String?, on connection: AcceptedConnection) -> Caller? {
+        guard isActive else { return .unchecked }
+        guard let caller = connection.caller(identifiedBy: field), (try? caller.currentGrants()) != nil else {
+            return nil
+        }
+        // Membership is checked for each call.
+        if case .node = caller.identity { return nil }
+        return caller
+    }
+
     private func admit(_ user: User, by proof: Caller.Proof, _ origin: RequestOrigin) throws(AccessRefusal) -> Caller {
         if let connection = origin.connection {
             guard limits.admit(connection, of: user.name) else {

@@ -33,6 +33,8 @@ package final class Caller: Sendable {
     package let identity: Identity
     package let origin: RequestOrigin
     package let authenticator: Authenticator
+    /// False if the node checks neither permissions nor rates of this caller.
+    let isChecked: Bool
     /// Valid while the table has this version. The grants are nil if the proof no longer holds.
     private let cached = Mutex<(version: UInt64, grants: Grants?)>((0, nil))
 
@@ -40,7 +42,11 @@ package final class Caller: Sendable {
         self.identity = identity
         self.origin = origin
         self.authenticator = authenticator
+        isChecked = if case .anyone = identity { authenticator.limits.hasRates } else { true }
     }
+
+    /// Only a user's rights can end.
+    var isUser: Bool { if case .user = identity { true } else { false } }
 
     /// The user's name; nil if the caller is no user.
     package var user: String? { if case .user(let name, _, _) = identity { name } else { nil } }

@@ -3,29 +3,15 @@
 //   socket - SocketGuard - NIOSSLServerHandler (from the first byte on) - HandshakeBarrier - the front end
 //
 // A node without certificates only counts, and adds no handler to the connections that it admits. The gate must never
-// refuse a connection by throwing: the gRPC and HTTP libraries have built its async channel by then, and one that is
-// dropped unused ends the process. It closes the connection as soon as it is active instead.
-package import GRPCCore
-import GRPCNIOTransportHTTP2
+// refuse a connection by throwing: the HTTP library has built its async channel by then, and one that is dropped
+// unused ends the process. It closes the connection as soon as it is active instead.
 package import NIOCore
 package import ServerConfig
 import Synchronization
 package import Telemetry
-import X509
 
 /// Accepts the connections of all listeners, and finds the connection of a request.
 package final class ConnectionGate: Sendable {
-    /// Both ends of a connection, as gRPC's `ServerContext` writes them.
-    private struct Ends: Hashable {
-        let remote: String
-        let local: String
-    }
-
-    private struct Index {
-        var byChannel: [ObjectIdentifier: AcceptedConnection] = [:]
-        var byEnds: [Ends: AcceptedConnection] = [:]
-    }
-
     /// Nil without TLS.
     package let certificates: NodeCertificates?
     /// Whether a connection is a stranger until it is marked as authenticated.
@@ -35,7 +21,7 @@ package final class ConnectionGate: Sendable {
     private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)
     private let newest = Atomic<UInt64>(0)
     /// Requests read it. It has its own lock, so that they never wait for the table during a flood.
-    private let index = Mutex(Index())
+    private let index = Mutex<[ObjectIdentifier: AcceptedConnection]>([:])
     private let table: Mutex<ConnectionTable>
     private let drops = Mutex<[ConnectionDrop: Int]>([:])
     private let audit = Mutex<AuditLog?>(nil)
@@ -57,22 +43,12 @@ package final class ConnectionGate: Sendable {
             channel, id: newest.wrappingAdd(1, ordering: .relaxed).newValue, listener: listener,
             awaitsAuthentication: isSecured)
         let key = ObjectIdentifier(channel)
-        var ends: Ends?
-        if listener == .grpc, let remote = Self.name(channel.remoteAddress), let local = Self.name(channel.localAddress)
-        {
-            ends = Ends(remote: remote, local: local)
-        }
-        index.withLock { [ends] index in
-            index.byChannel[key] = connection
-            if let ends { index.byEnds[ends] = connection }
-        }
+        index.withLock { $0[key] = connection }
         // Where TLS is required the limits apply after the handshake, which tells peers from clients.
         let isRefused = certificates?.mode != .require && !admit(connection)
-        connection.whenClosed { [self, ends] in
-            index.withLock { index in
-                index.byChannel[key] = nil
-                if let ends, index.byEnds[ends] === connection { index.byEnds[ends] = nil }
-            }
+        connection.whenClosed { [self] in
+            index.withLock { $0[key] = nil }
+            connection.forgetCaller()
             table.withLock { $0.remove(connection) }
         }
         guard isRefused || certificates != nil else { return connection }
@@ -85,16 +61,31 @@ package final class ConnectionGate: Sendable {
         return connection
     }
 
-    /// Counts a new HTTP/2 stream if it is a stranger's. Call it on the connection's event loop.
-    /// - Returns: where the stream's unfinished messages count; nil for a node certificate, or without security.
-    package func accept(stream: any Channel) -> SharedBudget.Account? {
-        guard isSecured, let parent = stream.parent, let connection = connection(of: parent) else { return nil }
-        if connection.isUnauthenticated {
-            strangerStreams.acquire(1, for: connection)?.evictSoon()
-            stream.closeFuture.whenComplete { [strangerStreams] _ in strangerStreams.release(1, of: connection) }
+    /// Counts a new HTTP/2 stream if it is a stranger's.
+    /// - Returns: whether it was counted; then call ``endStream(on:)`` when it closes.
+    package func beginStream(on connection: AcceptedConnection) -> Bool {
+        guard connection.isUnauthenticated else { return false }
+        strangerStreams.acquire(1, for: connection)?.evictSoon()
+        return true
+    }
+
+    package func endStream(on connection: AcceptedConnection) { strangerStreams.release(1, of: connection) }
+
+    /// Whether the stricter bounds on a client's messages apply: on a secured node, and not for a node certificate.
+    package func limitsMessages(of connection: AcceptedConnection) -> Bool {
+        guard isSecured else { return false }
+        if case .node = connection.certificate { return false }
+        return true
+    }
+
+    /// Counts the received bytes of unfinished messages against the node's budget.
+    package func changeUnfinishedBytes(by bytes: Int, of connection: AcceptedConnection) {
+        guard limitsMessages(of: connection) else { return }
+        if bytes > 0 {
+            unfinishedBytes.acquire(bytes, for: connection)?.evictSoon()
+        } else {
+            unfinishedBytes.release(-bytes, of: connection)
         }
-        if case .node = connection.certificate { return nil }
-        return (unfinishedBytes, connection)
     }
 
     /// From now on, certificates that a handshake refuses are recorded in this log.
@@ -103,25 +94,7 @@ package final class ConnectionGate: Sendable {
     /// Nil when the connection is closed.
     package func connection(of channel: any Channel) -> AcceptedConnection? {
         let key = ObjectIdentifier(channel)
-        return index.withLock { $0.byChannel[key] }
-    }
-
-    /// The connection of a gRPC call; nil when it is closed.
-    package func connection(of context: ServerContext) -> AcceptedConnection? {
-        let ends = Ends(remote: context.remotePeer, local: context.localPeer)
-        let connection = index.withLock { $0.byEnds[ends] }
-        guard let identity = connection?.certificate else { return connection }
-        // A late call of a closed connection must not get the certificate of a new one from the same port.
-        let own = (context.transportSpecific as? HTTP2ServerTransport.Posix.Context)?.peerCertificate
-        return own.flatMap { CertificateIdentity(subject: $0.subject) } == identity ? connection : nil
-    }
-
-    private static func name(_ address: NIOCore.SocketAddress?) -> String? {
-        switch address {
-        case .v4(let ip): "ipv4:\(ip.host):\(address?.port ?? 0)"
-        case .v6(let ip): "ipv6:[\(ip.host)]:\(address?.port ?? 0)"
-        default: nil
-        }
+        return index.withLock { $0[key] }
     }
 
     package func write(to text: inout PrometheusText) {

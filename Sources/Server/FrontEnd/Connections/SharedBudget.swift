@@ -4,9 +4,6 @@ import Synchronization
 
 /// Counts streams or bytes by connection. Any thread may use it.
 package final class SharedBudget: Sendable {
-    /// A budget, and the connection whose use counts against it.
-    package typealias Account = (budget: SharedBudget, connection: AcceptedConnection)
-
     private struct Shares {
         var byID: [UInt64: (connection: AcceptedConnection, amount: Int)] = [:]
         var total = 0

@@ -7,7 +7,7 @@ import NIOPosix
 import Synchronization
 import Tracing
 
-/// The requests in flight of the HTTP and gRPC front ends.
+/// The requests in flight of the HTTP and gRPC front ends, other than those for keys.
 package final class PendingRequests: Sendable {
     /// Requests in flight; one more is refused as unavailable.
     package static let requestsMax = 65_536
@@ -24,6 +24,13 @@ package final class PendingRequests: Sendable {
         case read
         /// It may still be applied.
         case write
+
+        var timeout: RequestError {
+            switch self {
+            case .read: .unavailable("the node did not answer in time; try again")
+            case .write: .unknown("the node did not answer in time; read before you write again")
+            }
+        }
     }
 
     /// One request, resolved once. It is Sendable because its own fields are constant or behind a lock.
@@ -51,11 +58,7 @@ package final class PendingRequests: Sendable {
         }
 
         override func expire() {
-            guard let answer = takeAnswer() else { return }
-            switch kind {
-            case .read: answer(.failure(.unavailable("the node did not answer in time; try again")))
-            case .write: answer(.failure(.unknown("the node did not answer in time; read before you write again")))
-            }
+            takeAnswer()?(.failure(kind.timeout))
         }
 
         private func takeAnswer() -> (@Sendable (Answer) -> Void)? {
@@ -128,10 +131,6 @@ package final class PendingRequests: Sendable {
     }
 
     /// Runs `start`, which must hand its callback to the engine, and waits for the answer or the deadline.
-    ///
-    /// Other modules can't specialise this function, so it comes specialised for writes and reads of keys.
-    @specialized(where Value == UInt64)
-    @specialized(where Value == [UInt8]?)
     package func run<Value: Sendable>(
         _ kind: Kind, within milliseconds: Int64 = PendingRequests.defaultMilliseconds,
         start: (@escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void

@@ -86,6 +86,12 @@ package final class OperationMetrics: Sendable {
         counter.increment()
     }
 
+    /// HTTP redirects nobody: a node that does not lead answers 503.
+    func outcome(of error: RequestError) -> RequestOutcome {
+        let outcome = RequestOutcome(error)
+        return outcome == .redirected && frontEnd == .http ? .unavailable : outcome
+    }
+
     @inline(never)
     private func noteSlow(_ outcome: RequestOutcome, milliseconds: UInt64) {
         guard !isMonitoring else { return }

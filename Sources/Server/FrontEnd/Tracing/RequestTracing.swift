@@ -2,7 +2,7 @@
 // only cost must be a nil check.
 import Base
 import Broker
-import GRPCCore
+package import GRPCCore
 package import HTTPTypes
 package import Tracing
 
@@ -69,8 +69,10 @@ package struct HTTPTraceExtractor: Extractor {
     package init() {}
 }
 
-private struct GRPCTraceExtractor: Extractor {
-    func extract(key: String, from metadata: Metadata) -> String? {
+package struct GRPCTraceExtractor: Extractor {
+    package init() {}
+
+    package func extract(key: String, from metadata: Metadata) -> String? {
         metadata[stringValues: key].first { _ in true }
     }
 }
@@ -94,7 +96,7 @@ package struct TraceInterceptor: ServerInterceptor {
         self.tracer = tracer
     }
 
-    func intercept<Input: Sendable, Output: Sendable>(
+    package func intercept<Input: Sendable, Output: Sendable>(
         request: StreamingServerRequest<Input>, context: ServerContext,
         next:
             @Sendable (StreamingServerRequest<Input>, ServerContext) async throws -> StreamingServerResponse<

@@ -69,7 +69,12 @@ extension InstrumentationContext {
     /// Starts a child span of the current task's request; nil if the request is not traced.
     static func startPart(_ name: String) -> RecordedSpan? {
         guard TraceFile.isInUse else { return nil }
-        guard let current, let place = current[TracePlace.self], place.context.isSampled else { return nil }
-        return place.file?.startSpan(name, context: current)
+        return current?.startPart(name)
+    }
+
+    /// Starts a child of this context's span; nil if that is not traced here.
+    func startPart(_ name: String) -> RecordedSpan? {
+        guard let place = self[TracePlace.self], place.context.isSampled else { return nil }
+        return place.file?.startSpan(name, context: self)
     }
 }

@@ -30,7 +30,7 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         request: Strata_V1_HandshakeRequest, context: ServerContext
     ) async throws -> Strata_V1_HandshakeResponse {
         let view = request.identity.view
-        let accepted = connections.connection(of: context)
+        let accepted = context.connection
         if let why = directory.trust(in: accepted).refusal(ofClaim: view.member, in: directory.cluster) {
             throw refuseCertificate(of: accepted, why)
         }
@@ -98,7 +98,7 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
     private func receive(
         _ batches: RPCAsyncSequence<Strata_V1_PeerBatch, any Error>, lane: PeerLane, context: ServerContext
     ) async throws -> Strata_V1_PeerSummary {
-        let accepted = connections.connection(of: context)
+        let accepted = context.connection
         let trust = directory.trust(in: accepted)
         if case .stranger(let why) = trust { throw refuseCertificate(of: accepted, why) }
         var iterator = batches.makeAsyncIterator()

@@ -1,5 +1,4 @@
-// Tracks a listener's open connections, so that a stopping node can close them. Cancelling the gRPC server is no
-// alternative: a connection or call that arrives at that moment would crash the process.
+// Tracks a listener's open connections, so that a stopping node can end them.
 import NIOCore
 import Synchronization
 
@@ -21,12 +20,11 @@ final class OpenConnections: Sendable {
         channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.channels[id] = nil } }
     }
 
-    /// Closes all connections, and every later one on arrival.
-    func closeAll() {
-        let channels = state.withLock { state in
+    /// Returns the open connections. Every later one is closed on arrival.
+    func startClosing() -> [any Channel] {
+        state.withLock { state in
             state.isClosing = true
             return Array(state.channels.values)
         }
-        for channel in channels { channel.close(promise: nil) }
     }
 }

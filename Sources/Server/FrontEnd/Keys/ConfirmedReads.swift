@@ -1,0 +1,146 @@
+// Serves reads whose freshness is confirmed. A value in memory goes from the store into the connection's buffer on the
+// event loop; only a read that needs the disk goes to a reader. A confirmed read may be served at any later time, so it
+// waits while its connection has no room: a value must never be read for a client that can't take it.
+import AccessControl
+import Base
+import Cluster
+import KeyValue
+import NIOCore
+
+/// The confirmed reads of one event loop.
+final class ConfirmedReads {
+    /// Tasks that one event loop has with the readers, and the keys and the bytes of values at which a task ends.
+    static let diskTasksMax = 2
+    static let diskTaskKeysMax = 32
+    static let diskTaskBytesMax = 1024 * 1024
+    /// Bytes of values that wait for the users' confirmation. Beyond that, a key is read again afterwards.
+    static let heldBytesMax = 2 * KeyValueLimits.valueBytesMax
+
+    let store: any KeyValueBatchService
+    private let open: OpenRequests
+    private let users: UsersWait
+    /// By client. They have no deadline: like the requests in its socket, they wait as long as the connection lives.
+    private var withoutRoom: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
+    private var forDisk = CircularBuffer<RequestBatch>()
+    private var diskTasks = 0
+    private var heldBytes = 0
+
+    init(store: any KeyValueBatchService, open: OpenRequests, users: UsersWait) {
+        self.store = store
+        self.open = open
+        self.users = users
+    }
+
+    func serve(_ batch: RequestBatch, after confirmation: Result<Void, RequestError>) {
+        batch.drain { _, read, key in
+            switch confirmation {
+            case .success: serve(read, key: key)
+            case .failure(let error): open.answer(read, with: .failed(error))
+            }
+        }
+    }
+
+    func serve(_ read: OpenRequest, key: UnsafeRawBufferPointer) {
+        guard findsRoom(read, key: key), !store.withValueInMemory(of: key, { release($0, to: read, key: key) }) else {
+            return
+        }
+        // A batch whose reads have all expired is no longer watched.
+        if forDisk.last.map({ $0.isDone || $0.count >= Self.diskTaskKeysMax }) ?? true {
+            forDisk.append(open.beginBatch())
+        }
+        forDisk.last?.append(read, key: key)
+        startDiskTasks()
+    }
+
+    func resume(_ client: any KeyClient) {
+        guard let reads = withoutRoom.removeValue(forKey: ObjectIdentifier(client)) else { return }
+        let now = MonotonicClock.now()
+        for (var read, key) in reads {
+            read.deadline = now + read.request.timeout
+            serve(read, key: key)
+        }
+    }
+
+    private func serve(_ read: OpenRequest, key: [UInt8]) {
+        // The key is copied if it is needed after the call.
+        key.withUnsafeBytes { serve(read, key: $0) }
+    }
+
+    /// If there is no room, the read waits or ends.
+    private func findsRoom(_ read: OpenRequest, key: UnsafeRawBufferPointer) -> Bool {
+        switch read.request.client.room(for: read.request.tag) {
+        case .free: return true
+        case .full: withoutRoom[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
+        case .gone: open.abandon(read)
+        }
+        return false
+    }
+
+    // MARK: The disk
+
+    private func startDiskTasks() {
+        while diskTasks < Self.diskTasksMax, let waiting = forDisk.popFirst() {
+            let batch = open.beginBatch()
+            var keys: [[UInt8]] = []
+            waiting.drain { _, read, key in
+                guard findsRoom(read, key: key) else { return }
+                batch.append(read, key: key)
+                keys.append(Array(key))
+            }
+            guard !keys.isEmpty else { continue }
+            diskTasks += 1
+            let done = open.mailbox.callback { [self] (results: [Result<[UInt8]?, RequestError>]) in
+                finish(batch, results)
+            }
+            store.read(keys, bytesMax: Self.diskTaskBytesMax, completion: done)
+        }
+    }
+
+    private func finish(_ batch: RequestBatch, _ results: [Result<[UInt8]?, RequestError>]) {
+        batch.drain { place, read, key in
+            guard place < results.count else { return serve(read, key: key) }
+            switch results[place] {
+            case .success(let value): value.withBytes { release($0, to: read, key: key) }
+            case .failure(let error): open.answer(read, with: .failed(error))
+            }
+        }
+        diskTasks -= 1
+        startDiskTasks()
+    }
+
+    // MARK: Permissions
+
+    /// Passes on what was read if the caller may still read it: the read may have waited.
+    private func release(_ value: UnsafeRawBufferPointer?, to read: OpenRequest, key: UnsafeRawBufferPointer) {
+        guard read.isCheckedAgain else { return open.answer(read, with: .value(value)) }
+        let key = Array(key)
+        if read.request.caller.isConfirmed { return answerIfAllowed(read, value, key: key) }
+        let bytes = value?.count ?? 0
+        guard heldBytes + bytes <= Self.heldBytesMax else {
+            return users.enqueue(read, proceed: { [self] in serve(read, key: key) })
+        }
+        let copy = value.map { Array($0) }
+        heldBytes += bytes
+        users.enqueue(read) { [self] in
+            heldBytes -= bytes
+        } proceed: { [self] in
+            copy.withBytes { answerIfAllowed(read, $0, key: key) }
+        }
+    }
+
+    private func answerIfAllowed(_ read: OpenRequest, _ value: UnsafeRawBufferPointer?, key: [UInt8]) {
+        do throws(AccessRefusal) {
+            try read.request.caller.require(.read, .key(key))
+            open.answer(read, with: .value(value))
+        } catch {
+            open.answer(read, with: .refused(error))
+        }
+    }
+}
+
+extension [UInt8]? {
+    /// The bytes are valid until `body` returns.
+    fileprivate func withBytes(_ body: (UnsafeRawBufferPointer?) -> Void) {
+        if let self { self.withUnsafeBytes { body($0) } } else { body(nil) }
+    }
+}

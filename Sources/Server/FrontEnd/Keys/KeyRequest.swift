@@ -1,0 +1,113 @@
+// What a front end gives the request layer with each operation on keys, and what it gets back.
+import Base
+package import Cluster
+package import KeyValue
+package import Tracing
+
+/// The end of one request.
+package enum KeyAnswer {
+    /// What a change gave: a revision, a sum, a count or a session's client number.
+    case number(UInt64)
+    /// What a read found. The bytes are valid only during ``KeyClient/accept(_:to:)``.
+    case value(UnsafeRawBufferPointer?)
+    /// `id` names the request in the node's log, if the failure is logged there.
+    case failed(RequestError, id: String? = nil)
+    case refused(AccessRefusal, id: String? = nil)
+}
+
+/// Whether a connection can take a value.
+package enum AnswerRoom {
+    case free
+    /// The read waits until the connection calls ``KeyRequests/resume(_:)``. It must do so also when it closes.
+    case full
+    /// Nobody waits for the answer.
+    case gone
+}
+
+/// A connection that sends requests to the layer. All calls run on its event loop.
+package protocol KeyClient: AnyObject {
+    /// Asked before a value is read, so that answers can't pile up for a client that does not read them.
+    func room(for tag: UInt64) -> AnswerRoom
+
+    /// Encodes an answer, but sends nothing and calls nothing of the layer. It may run inside the call that submits.
+    /// - Returns: the bytes to count as sent.
+    func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int
+
+    /// Sends the accepted answers. It is not called for those that were given inside a call of the connection's own.
+    func sendAnswers()
+}
+
+/// Who asks, and where the answer goes.
+package struct KeyRequest {
+    let client: any KeyClient
+    let tag: UInt64
+    let caller: Caller
+    let operation: OperationMetrics?
+    let receivedBytes: Int
+    let begun: UInt64
+    /// Nanoseconds after which the request is given up.
+    package var timeout: UInt64 = UInt64(PendingRequests.defaultMilliseconds) * 1_000_000
+    /// The client's own ID for the request; see ``FailedRequests``.
+    package var id: String?
+    /// The span that the request belongs to.
+    package var trace: InstrumentationContext?
+
+    /// - Parameters:
+    ///   - tag: tells the client which request an answer belongs to.
+    ///   - operation: nil if the front end counts this request itself, in the metrics and against the rates.
+    ///     Permissions are checked in any case.
+    ///   - begun: when the request arrived, on the monotonic clock.
+    package init(
+        from client: any KeyClient, tag: UInt64, caller: Caller, operation: OperationMetrics?, receivedBytes: Int,
+        begun: UInt64 = MonotonicClock.now()
+    ) {
+        self.client = client
+        self.tag = tag
+        self.caller = caller
+        self.operation = operation
+        self.receivedBytes = receivedBytes
+        self.begun = begun
+    }
+}
+
+/// The metrics of one front end's operations on keys.
+package struct KeyOperations: Sendable {
+    package let get, put, delete, increment, session: OperationMetrics
+
+    package init(_ metrics: RequestMetrics, of frontEnd: FrontEnd) {
+        get = metrics.operation("Get", of: frontEnd)
+        put = metrics.operation("Put", of: frontEnd)
+        delete = metrics.operation("Delete", of: frontEnd)
+        increment = metrics.operation("Increment", of: frontEnd)
+        session = metrics.operation("Session", of: frontEnd)
+    }
+
+    package func of(_ operation: KeyOperation) -> OperationMetrics {
+        switch operation {
+        case .get: get
+        case .write(.put, _): put
+        case .write(.delete, _), .write(.deleteCounting, _): delete
+        case .write(.increment, _): increment
+        case .openSession, .closeSession: session
+        }
+    }
+}
+
+/// What a client can ask of the key-value store.
+package enum KeyOperation: Sendable {
+    case get(key: [UInt8], ReadConsistency)
+    case write(KeyValueWrite, session: WriteSequence?)
+    /// The session belongs to the caller.
+    case openSession
+    case closeSession(client: UInt64)
+
+    /// The size of the keys and the value.
+    package var byteCount: Int {
+        switch self {
+        case .write(.put(let key, let value), _): key.count + value.count
+        case .get(let key, _), .write(.delete(let key), _), .write(.increment(let key, _), _): key.count
+        case .write(.deleteCounting(let keys), _): keys.reduce(0) { $0 + $1.count }
+        case .openSession, .closeSession: 0
+        }
+    }
+}

@@ -1,0 +1,188 @@
+// Checks the requests of one event loop, and collects them. What the loop reads in one pass, from all its connections,
+// goes to the engine together when the pass ends: the writes as few proposals, the reads under one confirmation.
+//
+// Writes reach the log in the order of their submission. A refused request must never reach the store.
+import AccessControl
+import Cluster
+package import KeyValue
+import NIOCore
+
+/// The request layer of one event loop. Each request gets exactly one answer, unless its client is gone.
+package final class KeyRequests {
+    private let loop: any EventLoop
+    private let findStore: RequestLayer.Store
+    private let open: OpenRequests
+    private let users: UsersWait
+    /// Nil until the node has started.
+    private var reads: ConfirmedReads?
+
+    private var writes = KeyValueWrites()
+    private var writers: RequestBatch?
+    /// Nearly always one.
+    private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
+    private var isHandOverDue = false
+
+    init(on loop: any EventLoop, store: @escaping RequestLayer.Store) {
+        self.loop = loop
+        findStore = store
+        open = OpenRequests(on: loop)
+        users = UsersWait(open)
+    }
+
+    /// Submits any operation.
+    package func submit(_ operation: KeyOperation, _ request: KeyRequest) {
+        let change: KeyValueChange
+        switch operation {
+        // The key is copied if it is needed after the call.
+        case .get(let key, let consistency): return key.withUnsafeBytes { get($0, consistency, request) }
+        case .write(let write, let session): change = .write(write, session: session)
+        case .openSession: change = .openSession(request.caller.sessionOwner)
+        case .closeSession(let client): change = .closeSession(client: client)
+        }
+        guard let write = open.admit(request, isWrite: true) else { return }
+        let bytes = operation.byteCount
+        // While earlier writes wait, later ones must not overtake them.
+        if request.caller.isUser, !users.isEmpty || !request.caller.isConfirmed {
+            users.enqueue(write) { [self] in add(change, bytes: bytes, write) }
+        } else {
+            add(change, bytes: bytes, write)
+        }
+    }
+
+    /// Submits a put without a session. The buffers are read only during the call.
+    package func put(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ request: KeyRequest) {
+        guard !request.caller.isChecked else {
+            return submit(.write(.put(key: Array(key), value: Array(value)), session: nil), request)
+        }
+        guard let write = open.admit(request, isWrite: true), started(for: write) != nil else { return }
+        do throws(RequestError) {
+            try writes.put(key: key, value: value)
+            addWriter(write)
+        } catch {
+            open.answer(write, with: .failed(error))
+        }
+    }
+
+    /// Submits a read. The buffer is read only during the call.
+    package func get(_ key: UnsafeRawBufferPointer, _ consistency: ReadConsistency, _ request: KeyRequest) {
+        guard var read = open.admit(request, isWrite: false) else { return }
+        if request.caller.isChecked {
+            do throws(AccessRefusal) {
+                try request.caller.require(.read, .key(Array(key)))
+                try request.countAgainstRates(bytes: key.count)
+            } catch {
+                return open.answer(read, with: .refused(error))
+            }
+            // A caller who accepts stale values is judged by the users that this node has.
+            read.isCheckedAgain = request.caller.isUser && (consistency == .linearizable || consistency == .lease)
+        }
+        guard let reads = started(for: read) else { return }
+        if let problem = KeyValueLimits.check(key: key, valueBytes: 0) {
+            return open.answer(read, with: .failed(problem))
+        }
+        if reads.store.confirmAtOnce(consistency) { return reads.serve(read, key: key) }
+        if let place = readers.firstIndex(where: { $0.consistency == consistency }) {
+            return readers[place].batch.append(read, key: key)
+        }
+        let batch = beginBatch()
+        batch.append(read, key: key)
+        readers.append((consistency, batch))
+    }
+
+    /// Serves the reads that found no room in this client. The client then sends the answers.
+    package func resume(_ client: any KeyClient) { reads?.resume(client) }
+
+    /// Checks a change by users that are up to date, and adds it to the pass's writes.
+    private func add(_ change: KeyValueChange, bytes: Int, _ write: OpenRequest) {
+        let caller = write.request.caller
+        if caller.isChecked {
+            do throws(AccessRefusal) {
+                try caller.require(change)
+                try write.request.countAgainstRates(bytes: bytes)
+            } catch {
+                return open.answer(write, with: .refused(error))
+            }
+            if let failure = caller.failure(usingSession: change.session) {
+                return open.answer(write, with: .failed(failure))
+            }
+        }
+        guard started(for: write) != nil else { return }
+        do throws(RequestError) {
+            try writes.append(change)
+            addWriter(write)
+        } catch {
+            open.answer(write, with: .failed(error))
+        }
+    }
+
+    private func addWriter(_ write: consuming OpenRequest) {
+        if writers == nil { writers = beginBatch() }
+        writers?.append(write)
+    }
+
+    /// Answers the request if the node has not started yet.
+    private func started(for request: OpenRequest) -> ConfirmedReads? {
+        if let reads { return reads }
+        switch findStore() {
+        case .success(let store): reads = ConfirmedReads(store: store, open: open, users: users)
+        case .failure(let error): open.answer(request, with: .failed(error))
+        }
+        return reads
+    }
+
+    // MARK: The end of a pass
+
+    private func beginBatch() -> RequestBatch {
+        if !isHandOverDue {
+            isHandOverDue = true
+            // NIO runs tasks once it has handled every socket that was ready.
+            loop.assumeIsolatedUnsafeUnchecked().execute { self.handOver() }
+        }
+        return open.beginBatch()
+    }
+
+    private func handOver() {
+        isHandOverDue = false
+        guard let reads else { return }
+        if let batch = writers.take() { propose(batch, to: reads.store) }
+        for (consistency, batch) in exchange(&readers, with: []) {
+            let confirmed = open.mailbox.callback { (confirmation: Result<Void, RequestError>) in
+                reads.serve(batch, after: confirmation)
+            }
+            reads.store.confirm(consistency, reads: batch.count, completion: confirmed)
+        }
+    }
+
+    private func propose(_ batch: RequestBatch, to store: any KeyValueBatchService) {
+        let runs = writes.drain()
+        var starts = [0]
+        for run in runs { starts.append(starts[starts.count - 1] + run.count) }
+        let answered = open.mailbox.callback { [open, starts] (run: Int, result: Result<UInt64, RequestError>) in
+            for place in starts[run]..<starts[run + 1] {
+                guard let write = batch.take(place) else { continue }
+                switch result {
+                case .success(let first): open.answer(write, with: .number(first &+ UInt64(place - starts[run])))
+                case .failure(let error): open.answer(write, with: .failed(error))
+                }
+            }
+        }
+        store.propose(runs) { answered(($0, $1)) }
+    }
+}
+
+extension KeyRequest {
+    fileprivate func countAgainstRates(bytes: Int) throws(AccessRefusal) {
+        if operation != nil { try caller.admit(bytes: max(bytes, receivedBytes)) }
+    }
+}
+
+extension KeyValueChange {
+    /// The client number of the session that the change uses.
+    fileprivate var session: UInt64? {
+        switch self {
+        case .write(_, let session): session?.client
+        case .closeSession(let client): client
+        case .openSession: nil
+        }
+    }
+}

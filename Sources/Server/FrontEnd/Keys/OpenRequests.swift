@@ -1,0 +1,208 @@
+// The unanswered requests of one event loop: their number, their deadlines, and the metrics and spans of their answers.
+import Base
+import Cluster
+import NIOCore
+import Synchronization
+import Tracing
+
+/// A request that the layer has admitted.
+struct OpenRequest {
+    /// The spans of a traced request.
+    final class Spans {
+        /// Nil if the front end has the request's span.
+        let whole: RecordedSpan?
+        /// The engine's time: for a write, until it is committed and applied, here or at the leader.
+        let part: RecordedSpan?
+
+        init?(_ request: KeyRequest, isWrite: Bool) {
+            whole = request.operation?.startSpan(below: request.trace)
+            let parent = request.operation == nil ? request.trace : whole?.context
+            part = parent?.startPart(isWrite ? "commit" : "read")
+            if whole == nil, part == nil { return nil }
+        }
+    }
+
+    let request: KeyRequest
+    let isWrite: Bool
+    let spans: Spans?
+    /// On the monotonic clock.
+    var deadline: UInt64
+    /// The caller's permission is checked once more after the value is read.
+    var isCheckedAgain = false
+}
+
+/// Requests that wait for the same event. Each is taken out once: by that event, or by its deadline.
+final class RequestBatch {
+    private var requests: [OpenRequest?] = []
+    /// The keys of reads, back to back.
+    private var keys: [UInt8] = []
+    private var keyEnds: [Int] = []
+    private var waiting = 0
+
+    var count: Int { requests.count }
+    var isDone: Bool { waiting == 0 }
+
+    func append(_ request: consuming OpenRequest) {
+        requests.append(request)
+        waiting += 1
+    }
+
+    func append(_ request: consuming OpenRequest, key: UnsafeRawBufferPointer) {
+        keys.append(contentsOf: key)
+        keyEnds.append(keys.count)
+        append(request)
+    }
+
+    /// Nil if the request was taken before.
+    func take(_ place: Int) -> OpenRequest? {
+        guard let request = requests[place].take() else { return nil }
+        waiting -= 1
+        return request
+    }
+
+    /// Takes out every read. A key is valid during the call of `body`.
+    func drain(_ body: (_ place: Int, OpenRequest, _ key: UnsafeRawBufferPointer) -> Void) {
+        exchange(&keys, with: []).withUnsafeBytes { keys in
+            var start = 0
+            for (place, end) in exchange(&keyEnds, with: []).enumerated() {
+                if let read = take(place) { body(place, read, UnsafeRawBufferPointer(rebasing: keys[start..<end])) }
+                start = end
+            }
+        }
+    }
+
+    fileprivate func drainExpired(now: UInt64) -> [OpenRequest] {
+        requests.indices.filter { requests[$0]?.deadline ?? .max <= now }.compactMap(take)
+    }
+}
+
+/// Admits requests, and gives each its one answer.
+final class OpenRequests {
+    /// The unanswered requests of one event loop; one more is refused as unavailable.
+    static let requestsMax = 262_144
+
+    private let loop: any EventLoop
+    private(set) lazy var mailbox = Mailbox(of: self, on: loop)
+    private var count = 0
+    /// Oldest first.
+    private var batches = CircularBuffer<RequestBatch>()
+    private var isSweepDue = false
+    /// The clients that have answers to send; nil while answers are given inside a client's own call.
+    private var answered: [any KeyClient]?
+
+    init(on loop: any EventLoop) { self.loop = loop }
+
+    /// Nil if there are too many requests; the request is answered then.
+    func admit(_ request: KeyRequest, isWrite: Bool) -> OpenRequest? {
+        let spans = TraceFile.isInUse ? OpenRequest.Spans(request, isWrite: isWrite) : nil
+        let open = OpenRequest(
+            request: request, isWrite: isWrite, spans: spans, deadline: request.begun + request.timeout)
+        count += 1
+        guard count > Self.requestsMax else { return open }
+        answer(open, with: .failed(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
+        return nil
+    }
+
+    func answer(_ open: OpenRequest, with answer: KeyAnswer) {
+        let request = open.request
+        var (answer, outcome) = (answer, RequestOutcome.ok)
+        switch answer {
+        case .number, .value: break
+        case .failed(let error, _):
+            outcome = request.operation?.outcome(of: error) ?? RequestOutcome(error)
+            answer = .failed(error, id: request.operation?.nameFailure(outcome, why: "\(error)", given: request.id))
+        case .refused(let refusal, _):
+            outcome = refusal.reason == .unavailable ? .unavailable : .rejected
+            let id = request.operation?.nameFailure(outcome, why: refusal.sentence, given: request.id)
+            answer = .refused(refusal, id: id)
+        }
+        let sent = request.client.accept(answer, to: request.tag)
+        if answered != nil, answered?.last !== request.client { answered?.append(request.client) }
+        if request.caller.isChecked, request.operation != nil, outcome == .ok { request.caller.count(bytes: sent) }
+        end(open, outcome, sent: sent)
+    }
+
+    /// Ends a request whose client is gone.
+    func abandon(_ open: OpenRequest) { end(open, .rejected, sent: 0) }
+
+    private func end(_ open: OpenRequest, _ outcome: RequestOutcome, sent: Int) {
+        count -= 1
+        if let spans = open.spans {
+            spans.part?.end()
+            spans.whole?.end(outcome)
+        }
+        guard let operation = open.request.operation else { return }
+        operation.record(since: open.request.begun, outcome)
+        operation.count(received: open.request.receivedBytes, sent: sent)
+    }
+
+    /// Runs `body`, and then lets each client send its answers together.
+    fileprivate func deliver(_ body: () -> Void) {
+        answered = []
+        body()
+        for client in answered.take() ?? [] { client.sendAnswers() }
+    }
+
+    // MARK: Deadlines
+
+    /// A batch whose requests are answered at their deadlines, if nothing takes them out before. Fill it at once.
+    func beginBatch() -> RequestBatch {
+        while batches.first?.isDone == true { batches.removeFirst() }
+        let batch = RequestBatch()
+        batches.append(batch)
+        scheduleSweep()
+        return batch
+    }
+
+    private func scheduleSweep() {
+        guard !isSweepDue else { return }
+        isSweepDue = true
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) {
+            self.isSweepDue = false
+            self.sweep(now: MonotonicClock.now())
+        }
+    }
+
+    private func sweep(now: UInt64) {
+        let expired = batches.flatMap { $0.drainExpired(now: now) }
+        batches = CircularBuffer(batches.filter { !$0.isDone })
+        if !batches.isEmpty { scheduleSweep() }
+        deliver {
+            for open in expired {
+                answer(open, with: .failed((open.isWrite ? PendingRequests.Kind.write : .read).timeout))
+            }
+        }
+    }
+}
+
+extension OpenRequests {
+    /// Carries the engine's answers to the event loop. Those that arrive before the loop runs share one wake-up.
+    ///
+    /// It holds at most one entry for each open request.
+    final class Mailbox: Sendable {
+        private let open: NIOLoopBound<OpenRequests>
+        private let waiting = Mutex<[@Sendable () -> Void]>([])
+
+        fileprivate init(of open: OpenRequests, on loop: any EventLoop) {
+            self.open = NIOLoopBound(open, eventLoop: loop)
+        }
+
+        /// A function for any thread, which makes `body` run on the event loop.
+        func callback<Value: Sendable>(_ body: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
+            let body = NIOLoopBound(body, eventLoop: open.eventLoop)
+            return { [self] value in post { body.value(value) } }
+        }
+
+        private func post(_ work: @escaping @Sendable () -> Void) {
+            let wasEmpty = waiting.withLock { waiting in
+                waiting.append(work)
+                return waiting.count == 1
+            }
+            guard wasEmpty else { return }
+            open.eventLoop.execute { [self] in
+                let all = waiting.withLock { exchange(&$0, with: []) }
+                open.value.deliver { for work in all { work() } }
+            }
+        }
+    }
+}

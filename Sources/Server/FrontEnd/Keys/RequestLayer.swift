@@ -1,0 +1,28 @@
+// The one way from every front end to the keys. Each event loop has its own ``KeyRequests``, so that a request takes no
+// lock of the layer. Docs/Architecture.md shows the path.
+package import Cluster
+package import KeyValue
+package import NIOCore
+import Synchronization
+
+/// Hands each event loop its part of the layer.
+package final class RequestLayer: Sendable {
+    /// The node's store, or why it is not there yet. Once it is there, it stays.
+    package typealias Store = @Sendable () -> Result<any KeyValueBatchService, RequestError>
+
+    private let store: Store
+    private let loops = Mutex<[ObjectIdentifier: NIOLoopBound<KeyRequests>]>([:])
+
+    package init(store: @escaping Store) { self.store = store }
+
+    /// Call it on `loop`, once for each connection.
+    package func requests(on loop: any EventLoop) -> KeyRequests {
+        let bound = loops.withLock { loops in
+            if let known = loops[ObjectIdentifier(loop)] { return known }
+            let new = NIOLoopBound(KeyRequests(on: loop, store: store), eventLoop: loop)
+            loops[ObjectIdentifier(loop)] = new
+            return new
+        }
+        return bound.value
+    }
+}

@@ -1,0 +1,193 @@
+// `strata.v1.KeyValue`: translates its messages to and from the request layer. These calls need no task. A request that
+// reaches a follower is forwarded by the store itself.
+import Base
+import Cluster
+import Foundation
+import FrontEndKit
+import GRPCCore
+import KeyValue
+import NIOCore
+import NIOHPACK
+import StrataProtocol
+import SwiftProtobuf
+import Tracing
+
+/// What the calls of `KeyValue` need on every connection.
+struct KeyMethods: Sendable {
+    let layer: RequestLayer
+    let authenticator: Authenticator
+    let operations: KeyOperations
+    let tracer: TraceFile?
+
+    /// The client's trace context; nil if it sent none, or if tracing is off.
+    func trace(in headers: HPACKHeaders) -> InstrumentationContext? {
+        tracer?.caller(Metadata(headers), GRPCTraceExtractor())
+    }
+}
+
+/// A method of `KeyValue`.
+enum KeyMethod: CaseIterable {
+    case get, put, delete, increment, openSession, closeSession
+
+    private typealias Methods = Strata_V1_KeyValue.Method
+
+    static let byPath: [String: KeyMethod] = Dictionary(
+        uniqueKeysWithValues: allCases.map { ("/" + $0.descriptor.fullyQualifiedMethod, $0) })
+
+    private var descriptor: MethodDescriptor {
+        switch self {
+        case .get: Methods.Get.descriptor
+        case .put: Methods.Put.descriptor
+        case .delete: Methods.Delete.descriptor
+        case .increment: Methods.Increment.descriptor
+        case .openSession: Methods.OpenSession.descriptor
+        case .closeSession: Methods.CloseSession.descriptor
+        }
+    }
+
+    func metrics(in operations: KeyOperations) -> OperationMetrics {
+        switch self {
+        case .get: operations.get
+        case .put: operations.put
+        case .delete: operations.delete
+        case .increment: operations.increment
+        case .openSession, .closeSession: operations.session
+        }
+    }
+
+    /// Decodes a request.
+    func operation(_ bytes: [UInt8]) throws(RPCError) -> KeyOperation {
+        switch self {
+        case .get:
+            let request: Methods.Get.Input = try Self.decoded(bytes)
+            return .get(key: Array(request.key), try ReadConsistency(request.consistency))
+        case .put:
+            let request: Methods.Put.Input = try Self.decoded(bytes)
+            let session = request.hasSession ? WriteSequence(request.session) : nil
+            return .write(.put(key: Array(request.key), value: Array(request.value)), session: session)
+        case .delete:
+            let request: Methods.Delete.Input = try Self.decoded(bytes)
+            let session = request.hasSession ? WriteSequence(request.session) : nil
+            return .write(.delete(key: Array(request.key)), session: session)
+        case .increment:
+            let request: Methods.Increment.Input = try Self.decoded(bytes)
+            let session = request.hasSession ? WriteSequence(request.session) : nil
+            return .write(.increment(key: Array(request.key), by: request.hasBy ? request.by : 1), session: session)
+        case .openSession:
+            let _: Methods.OpenSession.Input = try Self.decoded(bytes)
+            return .openSession
+        case .closeSession:
+            let request: Methods.CloseSession.Input = try Self.decoded(bytes)
+            return .closeSession(client: request.client)
+        }
+    }
+
+    /// Encodes an answer, or throws the status of a failure.
+    func response(_ answer: KeyAnswer) throws(RPCError) -> [UInt8] {
+        switch answer {
+        case .failed(let error, let id): throw error.status.named(id)
+        case .refused(let refusal, let id): throw RPCError(refusal).named(id)
+        case .value(nil): return []
+        case .value(let value?):
+            var response = Methods.Get.Output()
+            (response.found, response.value) = (
+                true, value.baseAddress.map { Data(bytes: $0, count: value.count) } ?? Data()
+            )
+            return try Self.encoded(response)
+        case .number(let number):
+            switch self {
+            case .put: return try Self.encoded(Methods.Put.Output.with { $0.revision = number })
+            case .delete: return try Self.encoded(Methods.Delete.Output.with { $0.revision = number })
+            case .increment:
+                return try Self.encoded(Methods.Increment.Output.with { $0.value = Int64(bitPattern: number) })
+            case .openSession: return try Self.encoded(Methods.OpenSession.Output.with { $0.client = number })
+            case .closeSession, .get: return []
+            }
+        }
+    }
+
+    private static func decoded<Request: SwiftProtobuf.Message>(_ bytes: [UInt8]) throws(RPCError) -> Request {
+        do {
+            return try Request(serializedBytes: bytes)
+        } catch {
+            throw RPCError(code: .invalidArgument, message: "the message is no \(Request.protoMessageName)")
+        }
+    }
+
+    private static func encoded(_ response: some SwiftProtobuf.Message) throws(RPCError) -> [UInt8] {
+        do {
+            return try response.serializedBytes()
+        } catch {
+            throw RPCError(code: .internalError, message: "the answer can't be encoded: \(error)")
+        }
+    }
+}
+
+/// One call of `KeyValue`, from its headers to its answer.
+struct KeyCall {
+    let method: KeyMethod
+    let requestID: String?
+    let trace: InstrumentationContext?
+    let begun: UInt64 = MonotonicClock.now()
+    /// Nil while the credentials are checked.
+    var caller: Caller?
+    private let clientTimeout: UInt64?
+    private var messages: MessageReader
+
+    init(_ method: KeyMethod, _ headers: CallHeaders, trace: InstrumentationContext?, bytesMax: Int) {
+        self.method = method
+        self.trace = trace
+        (requestID, clientTimeout) = (headers.requestID, headers.timeout)
+        messages = MessageReader(bytesMax: bytesMax)
+    }
+
+    var bufferedBytes: Int { messages.bufferedBytes }
+
+    /// Nanoseconds from the call's start to its deadline. The server's own limit counts from now, as the request may
+    /// have been long on its way.
+    func timeout(atMost limit: UInt64) -> UInt64 { min(clientTimeout ?? .max, MonotonicClock.now() - begun + limit) }
+
+    mutating func receive(_ frame: ByteBuffer, padding: Int) throws(RPCError) {
+        try messages.append(frame, padding: padding)
+        if messages.messageCount + (messages.isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
+    }
+
+    /// A stranger gets no more than the first window.
+    mutating func drainCredit() -> Int? { caller == nil ? nil : messages.drainCredit(isAwaited: true) }
+
+    /// Decodes the request after its last frame.
+    mutating func drainOperation() throws(RPCError) -> KeyOperation {
+        guard let message = messages.next() else {
+            throw messages.isInMessage ? MessageReader.cutShort : Self.notOneMessage
+        }
+        return try method.operation(message)
+    }
+
+    private static let notOneMessage = RPCError(code: .internalError, message: "this method takes exactly one message")
+}
+
+extension RPCError {
+    fileprivate func named(_ id: String?) -> RPCError {
+        var status = self
+        if let id { status.metadata.replaceOrAddString(id, forKey: FailedRequests.header) }
+        return status
+    }
+}
+
+extension ReadConsistency {
+    fileprivate init(_ consistency: Strata_V1_Consistency) throws(RPCError) {
+        switch consistency {
+        case .linearizable: self = .linearizable
+        case .stale: self = .stale
+        case .UNRECOGNIZED(let number):
+            throw RPCError(
+                code: .invalidArgument, message: "consistency \(number) is not known; use LINEARIZABLE or STALE")
+        }
+    }
+}
+
+extension WriteSequence {
+    fileprivate init(_ message: Strata_V1_SessionSequence) {
+        self.init(client: message.client, sequence: message.sequence, acknowledged: message.acknowledged)
+    }
+}

@@ -1,0 +1,49 @@
+// The bounds and the tuning of the gRPC listener.
+import FrontEndKit
+import GRPCCore
+import KeyValue
+import NIOCore
+import NIOHPACK
+import NIOHTTP2
+import NIOPosix
+import StrataProtocol
+
+/// The settings of the gRPC listener.
+enum GRPCServerSettings {
+    /// Bytes that a client may send ahead of the server's reading.
+    static let windowBytes = 8 * 1024 * 1024
+    /// The largest HTTP/2 frame. With the usual 16 KiB a batch of records passes every handler in many parts.
+    static let frameBytesMax = 256 * 1024
+    /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
+    /// RESOURCE_EXHAUSTED.
+    static let requestBytesMax = KeyValueLimits.valueBytesMax + 2 * KeyValueLimits.keyBytesMax
+    /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset
+    /// without metadata for each of a cluster's 10,000 partitions, with the longest topic names.
+    static let controlBytesMax = 4 * 1024 * 1024
+    /// The methods that carry values or records.
+    static let bulkPaths: [String] = [
+        Strata_V1_KeyValue.Method.Put.descriptor, Strata_V1_LogBroker.Method.Produce.descriptor,
+        Strata_V1_LogBroker.Method.ProduceStream.descriptor,
+    ].map { "/" + $0.fullyQualifiedMethod }
+    /// The most concurrent calls on one connection; clients queue further calls. The limit must be announced. Otherwise
+    /// clients assume none, and the HTTP/2 library closes the whole connection at the 101st call.
+    static let callsMax = 1024
+    /// The idle time after which the server pings a client, so that streams to dead machines end.
+    static let keepaliveSeconds = 10
+    static let keepaliveTimeoutSeconds = 5
+    /// The shortest allowed interval of the pings by which a client detects a dead node, with or without calls.
+    static let clientPingSecondsMin = 1
+
+    /// Runs the listener's connections and calls. The TCP peer transport uses other event loops, so that its heartbeats
+    /// don't queue behind a gRPC client's large batch.
+    static let executor = EventLoopExecutor(
+        MultiThreadedEventLoopGroup(numberOfThreads: NIOSingletons.groupLoopCountSuggestion))
+
+    /// What the server announces on each connection.
+    static let http2: HTTP2Settings = [
+        HTTP2Setting(parameter: .initialWindowSize, value: windowBytes),
+        HTTP2Setting(parameter: .maxFrameSize, value: frameBytesMax),
+        HTTP2Setting(parameter: .maxHeaderListSize, value: HPACKDecoder.defaultMaxHeaderListSize),
+        HTTP2Setting(parameter: .maxConcurrentStreams, value: callsMax),
+    ]
+}

@@ -1,0 +1,104 @@
+// The transport under grpc-swift's server: listens, builds each connection's pipeline, and runs the services' calls.
+//
+//   socket - the gate's handlers - ConnectionMeter - WriteCoalescer - NIOHTTP2Handler - GRPCConnection
+import Cluster
+import FrontEndKit
+import GRPCCore
+import NIOCore
+import NIOHTTP2
+import NIOPosix
+import ServerConfig
+import Synchronization
+
+/// A bound gRPC listener.
+final class GRPCTransport: ServerTransport {
+    typealias Bytes = [UInt8]
+    typealias Handler = @Sendable (RPCStream<Inbound, Outbound>, ServerContext) async -> Void
+
+    private let listener: any Channel
+    private let open: OpenConnections
+    /// Bounded by the connections' open streams, and by the rate at which a client may reset streams.
+    private let calls: (stream: AsyncStream<ServiceCall>, continuation: AsyncStream<ServiceCall>.Continuation)
+    private let methods = Mutex<[String: MethodDescriptor]>([:])
+
+    /// The bound port; useful when port 0 was requested.
+    var port: Int { listener.localAddress?.port ?? 0 }
+
+    /// Binds the address. A host name is resolved here, which blocks.
+    /// - Parameters:
+    ///   - diagnostics: told when connections can't be accepted.
+    ///   - metrics: counts the connections and their bytes.
+    ///   - gate: limits the connections, and gives them TLS.
+    /// - Throws: `CommandError` with a sentence that names the address.
+    init(
+        address: ListenAddress, keys: KeyMethods, diagnostics: Diagnostics, metrics: ConnectionMetrics,
+        gate: ConnectionGate
+    ) async throws {
+        let (open, calls) = (OpenConnections(), AsyncStream<ServiceCall>.makeStream())
+        let bootstrap = ServerBootstrap(group: GRPCServerSettings.executor.group)
+            // With NIO's backlog of 128, a burst makes the kernel drop peers' connections.
+            .serverChannelOption(.backlog, value: 1024)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { AcceptPause.install(on: $0, listener: "gRPC", diagnostics: diagnostics) }
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try ConnectionMeter.install(on: channel, metrics)
+                    let accepted = try gate.accept(channel, on: .grpc)
+                    let connection = GRPCConnection(accepted, gate: gate, keys: keys, on: channel.eventLoop) {
+                        calls.continuation.yield($0)
+                    }
+                    let http2 = NIOHTTP2Handler(mode: .server, initialSettings: GRPCServerSettings.http2)
+                    try channel.pipeline.syncOperations.addHandlers(WriteCoalescer(), http2, connection)
+                    open.add(channel)
+                }
+            }
+        do {
+            listener = try await bootstrap.bind(host: address.host, port: address.port).get()
+        } catch {
+            throw address.unusable(by: "gRPC", because: error, option: "--address")
+        }
+        self.open = open
+        self.calls = calls
+    }
+
+    func configure(context: GRPCServerContext) {
+        methods.withLock { methods in
+            for method in context.methods { methods["/" + method.fullyQualifiedMethod] = method }
+        }
+    }
+
+    /// Returns when the last connection and the last call have ended.
+    func listen(streamHandler: @escaping Handler) async {
+        let methods = methods.withLock { $0 }
+        await withTaskCancellationHandler {
+            await withDiscardingTaskGroup { group in
+                for await call in calls.stream {
+                    let method = methods[call.path] ?? Self.unknownMethod
+                    group.addTask(executorPreference: GRPCServerSettings.executor) {
+                        await call.run(method, streamHandler)
+                    }
+                }
+            }
+        } onCancel: {
+            close()
+        }
+    }
+
+    /// No service has it, so grpc-swift answers UNIMPLEMENTED.
+    private static let unknownMethod = MethodDescriptor(fullyQualifiedService: "unknown", method: "unknown")
+
+    /// Stops listening, and tells clients to go away. Running calls are asked to end, and may still answer.
+    func beginGracefulShutdown() {
+        listener.close(promise: nil)
+        let channels = open.startClosing()
+        for channel in channels { channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain()) }
+        EventLoopFuture.andAllComplete(channels.map(\.closeFuture) + [listener.closeFuture], on: listener.eventLoop)
+            .whenComplete { [calls] _ in calls.continuation.finish() }
+    }
+
+    /// Closes the listener and all connections.
+    func close() {
+        beginGracefulShutdown()
+        for channel in open.startClosing() { channel.close(promise: nil) }
+    }
+}

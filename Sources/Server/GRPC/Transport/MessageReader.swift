@@ -1,0 +1,97 @@
+// Cuts the DATA frames of one stream into gRPC messages, and keeps the stream's flow-control account. A length is
+// checked before a byte of its message is kept, and memory grows with the bytes that arrive, not with that length.
+import GRPCCore
+import NIOCore
+import StrataProtocol
+
+/// The received messages of one call.
+struct MessageReader {
+    /// A message's prefix: one byte for the compression flag, four for the length.
+    static let prefixBytes = 5
+
+    private let bytesMax: Int
+    private var prefixSeen = 0
+    private var length = 0
+    private var partial: [UInt8] = []
+    private var whole = CircularBuffer<[UInt8]>(initialCapacity: 2)
+    private var wholeBytes = 0
+    /// Bytes by which the client's window has shrunk.
+    private var owedBytes = 0
+    /// The messages that were complete so far.
+    private(set) var messageCount: UInt64 = 0
+
+    init(bytesMax: Int) { self.bytesMax = bytesMax }
+
+    var isInMessage: Bool { prefixSeen > 0 }
+    var unfinishedBytes: Int { partial.count }
+    var bufferedBytes: Int { wholeBytes + partial.count }
+
+    /// Adds a frame. After a failure the reader must not be used again.
+    mutating func append(_ frame: ByteBuffer, padding: Int = 0) throws(RPCError) {
+        owedBytes += frame.readableBytes + padding
+        // The bytes are copied before the closure ends.
+        if let failure = frame.withUnsafeReadableBytes({ read($0) }) { throw failure }
+    }
+
+    mutating func next() -> [UInt8]? {
+        guard let message = whole.popFirst() else { return nil }
+        wholeBytes -= Self.prefixBytes + message.count
+        return message
+    }
+
+    /// The increment of a WINDOW_UPDATE, if one is due.
+    /// - Parameter isAwaited: the call waits for a message, which may be larger than the window.
+    mutating func drainCredit(isAwaited: Bool) -> Int? {
+        let credit = isAwaited ? owedBytes : owedBytes - bufferedBytes
+        guard credit >= GRPCServerSettings.windowBytes / 4 else { return nil }
+        owedBytes -= credit
+        return credit
+    }
+
+    private mutating func read(_ bytes: UnsafeRawBufferPointer) -> RPCError? {
+        var position = 0
+        while position < bytes.count {
+            while prefixSeen < Self.prefixBytes, position < bytes.count {
+                if prefixSeen == 0, bytes[position] != 0 { return Self.compressed }
+                length = length << 8 | Int(bytes[position])
+                (prefixSeen, position) = (prefixSeen + 1, position + 1)
+            }
+            guard prefixSeen == Self.prefixBytes else { break }
+            guard length <= bytesMax else { return tooLong }
+            let count = min(length - partial.count, bytes.count - position)
+            if partial.capacity < partial.count + count {
+                partial.reserveCapacity(min(length, 4 * (partial.count + count)))
+            }
+            partial.append(contentsOf: UnsafeRawBufferPointer(rebasing: bytes[position..<position + count]))
+            position += count
+            guard partial.count == length else { break }
+            wholeBytes += Self.prefixBytes + length
+            whole.append(exchange(&partial, with: []))
+            (prefixSeen, length) = (0, 0)
+            messageCount += 1
+        }
+        return nil
+    }
+
+    private static let compressed = RPCError(
+        code: .internalError, message: "a message is marked as compressed; send it without compression")
+
+    static let cutShort = RPCError(code: .internalError, message: "the request ends in the middle of a message")
+
+    private var tooLong: RPCError {
+        RPCError(
+            code: .resourceExhausted,
+            message: "the message has \(length) bytes; at most \(bytesMax) are allowed, send smaller ones",
+            metadata: [StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorMessageTooLarge.rawValue)"])
+    }
+}
+
+extension ByteBuffer {
+    /// A message with its prefix.
+    init(message: [UInt8]) {
+        self = ByteBufferAllocator().buffer(capacity: MessageReader.prefixBytes + message.count)
+        writeMultipleIntegers(UInt8(0), UInt32(message.count))
+        // The bytes are copied before the closure ends.
+        message.withUnsafeBytes { _ = writeBytes($0) }
+    }
+}

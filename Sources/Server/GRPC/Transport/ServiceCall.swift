@@ -1,0 +1,233 @@
+// One call between its connection's event loop and the task that runs its service. The loop never waits for the task.
+// Both directions are bounded: messages in by the stream's window, messages out by `unsentBytesMax`.
+import FrontEndKit
+import GRPCCore
+import NIOCore
+import Synchronization
+
+/// A call that grpc-swift routes to a service.
+final class ServiceCall: Sendable {
+    /// What the connection must send.
+    enum Output: Sendable {
+        case headers(Metadata)
+        /// With its prefix.
+        case message(ByteBuffer)
+        case status(Status, Metadata)
+        case credit(Int)
+        /// Resets the stream, unless it has a status.
+        case end
+    }
+
+    /// A writer waits while the socket has not accepted this much of its call's messages.
+    static let unsentBytesMax = 64 * 1024
+
+    private typealias Part = RPCRequestPart<[UInt8]>
+
+    private struct State {
+        /// Nil once the service has read it.
+        var metadata: Metadata?
+        var messages: MessageReader
+        /// What follows the last message.
+        var end: Result<Void, RPCError>?
+        var reader: CheckedContinuation<Part?, any Error>?
+        var outbox: [Output] = []
+        var unsentBytes = 0
+        var writers: [CheckedContinuation<Void, Never>] = []
+        var isClosed = false
+        var isCancelled = false
+        var cancellation: ServerContext.RPCCancellationHandle?
+    }
+
+    let path: String
+    private let connection: AcceptedConnection
+    private let wake: @Sendable () -> Void
+    private let state: Mutex<State>
+
+    /// - Parameter wake: makes the connection call ``drainOutput()`` soon. Any thread calls it.
+    init(
+        path: String, metadata: Metadata, bytesMax: Int, on connection: AcceptedConnection,
+        wake: @escaping @Sendable () -> Void
+    ) {
+        self.path = path
+        self.connection = connection
+        self.wake = wake
+        state = Mutex(State(metadata: metadata, messages: MessageReader(bytesMax: bytesMax)))
+    }
+
+    /// Runs the service, and returns when it has ended.
+    func run(_ method: MethodDescriptor, _ handler: GRPCTransport.Handler) async {
+        await withServerContextRPCCancellationHandle { handle in
+            let isCancelled = state.withLock { state in
+                state.cancellation = handle
+                return state.isCancelled
+            }
+            if isCancelled { handle.cancel() }
+            var context = ServerContext(
+                descriptor: method, remotePeer: connection.ends.remote, localPeer: connection.ends.local,
+                cancellation: handle)
+            context.transportSpecific = connection
+            let stream = RPCStream(
+                descriptor: method, inbound: GRPCTransport.Inbound(wrapping: Requests(call: self)),
+                outbound: GRPCTransport.Outbound(wrapping: Responses(call: self)))
+            await handler(stream, context)
+        }
+    }
+
+    /// Changes the state, then wakes whoever can go on.
+    private func change<Value>(_ body: (inout State) -> Value) -> Value {
+        var reading: (reader: CheckedContinuation<Part?, any Error>, part: Result<Part?, RPCError>)?
+        var writers: [CheckedContinuation<Void, Never>] = []
+        var mustWake = false
+        let value = state.withLock { state in
+            let wasEmpty = state.outbox.isEmpty
+            let value = body(&state)
+            if let reader = state.reader, let part = Self.nextPart(&state) {
+                (reading, state.reader) = ((reader, part), nil)
+            }
+            if state.end == nil, let credit = state.messages.drainCredit(isAwaited: state.reader != nil) {
+                state.outbox.append(.credit(credit))
+            }
+            if state.isClosed || state.unsentBytes < Self.unsentBytesMax { swap(&writers, &state.writers) }
+            mustWake = wasEmpty && !state.outbox.isEmpty
+            return value
+        }
+        if let reading { reading.reader.resume(with: reading.part) }
+        for writer in writers { writer.resume() }
+        if mustWake { wake() }
+        return value
+    }
+
+    /// Nil if the reader has to wait. Whole messages are delivered even if the connection has broken since.
+    private static func nextPart(_ state: inout State) -> Result<Part?, RPCError>? {
+        if let metadata = state.metadata.take() { return .success(.metadata(metadata)) }
+        if let message = state.messages.next() { return .success(.message(message)) }
+        return state.end?.map { nil }
+    }
+}
+
+// MARK: - For the connection
+
+extension ServiceCall {
+    /// - Returns: the bytes of the message that is not complete yet.
+    func receive(_ frame: ByteBuffer, padding: Int, isLast: Bool) throws(RPCError) -> Int {
+        try change { state -> Result<Int, RPCError> in
+            do throws(RPCError) {
+                try state.messages.append(frame, padding: padding)
+                if isLast, state.messages.isInMessage { throw MessageReader.cutShort }
+                if isLast { state.end = .success(()) }
+                return .success(state.messages.unfinishedBytes)
+            } catch {
+                return .failure(error)
+            }
+        }.get()
+    }
+
+    /// The number of the message whose rest the service waits for.
+    var awaitedMessage: UInt64? {
+        state.withLock { $0.reader != nil && $0.messages.isInMessage ? $0.messages.messageCount : nil }
+    }
+
+    func drainOutput() -> [Output] { state.withLock { exchange(&$0.outbox, with: []) } }
+
+    /// The socket has accepted a message, or never will.
+    func noteSent(bytes: Int) { change { $0.unsentBytes -= bytes } }
+
+    /// Asks the service to end. It may still answer.
+    func cancel() {
+        let handle = state.withLock { state in
+            state.isCancelled = true
+            return state.cancellation
+        }
+        handle?.cancel()
+    }
+
+    /// Nothing arrives or leaves any more.
+    func close() {
+        change { state in
+            state.isClosed = true
+            state.end = state.end ?? .failure(Self.closed)
+        }
+        cancel()
+    }
+
+    private static let closed = RPCError(code: .unavailable, message: "the stream is closed")
+}
+
+// MARK: - For the service
+
+extension ServiceCall {
+    private struct Requests: AsyncSequence, AsyncIteratorProtocol, Sendable {
+        let call: ServiceCall
+
+        func makeAsyncIterator() -> Requests { self }
+
+        func next() async throws -> RPCRequestPart<[UInt8]>? { try await call.read() }
+    }
+
+    private struct Responses: ClosableRPCWriterProtocol {
+        let call: ServiceCall
+
+        func write(_ part: RPCResponsePart<[UInt8]>) async throws { try await call.write(part) }
+
+        func write(contentsOf parts: some Sequence<RPCResponsePart<[UInt8]>>) async throws {
+            for part in parts { try await call.write(part) }
+        }
+
+        func finish() { call.change { if !$0.isClosed { $0.outbox.append(.end) } } }
+
+        func finish(throwing error: any Error) { finish() }
+    }
+
+    private func read() async throws -> Part? {
+        if let part = change({ Self.nextPart(&$0) }) { return try part.get() }
+        return try await withTaskCancellationHandler {
+            try await withCheckedThrowingContinuation { reader in
+                // Asked under the lock: the handler below either comes later, or has found no reader.
+                let isWaiting = change { state in
+                    guard !Task.isCancelled, state.reader == nil else { return false }
+                    state.reader = reader
+                    return true
+                }
+                if !isWaiting { reader.resume(throwing: CancellationError()) }
+            }
+        } onCancel: {
+            state.withLock { $0.reader.take() }?.resume(throwing: CancellationError())
+        }
+    }
+
+    private func write(_ part: RPCResponsePart<[UInt8]>) async throws {
+        let output: Output
+        var bytes = 0
+        switch part {
+        case .metadata(let metadata): output = .headers(metadata)
+        case .status(let status, let metadata): output = .status(status, metadata)
+        case .message(let message):
+            output = .message(ByteBuffer(message: message))
+            bytes = MessageReader.prefixBytes + message.count
+        }
+        let unsent: Int? = change { state in
+            guard !state.isClosed else { return nil }
+            state.outbox.append(output)
+            state.unsentBytes += bytes
+            return state.unsentBytes
+        }
+        guard let unsent else { throw Self.closed }
+        if bytes > 0, unsent >= Self.unsentBytesMax { try await waitUntilSent() }
+    }
+
+    private func waitUntilSent() async throws {
+        await withTaskCancellationHandler {
+            await withCheckedContinuation { writer in
+                let isWaiting = change { state in
+                    guard !Task.isCancelled else { return false }
+                    state.writers.append(writer)
+                    return true
+                }
+                if !isWaiting { writer.resume() }
+            }
+        } onCancel: {
+            for writer in state.withLock({ exchange(&$0.writers, with: []) }) { writer.resume() }
+        }
+        try Task.checkCancellation()
+    }
+}

@@ -1,0 +1,198 @@
+// The request layer on an event loop that the test runs by hand, in front of a store that answers when it is told to.
+import Base
+import Cluster
+import NIOCore
+import NIOEmbedded
+import Storage
+import SuiteTraits
+import Synchronization
+import Testing
+
+@testable import FrontEndKit
+@testable import KeyValue
+
+/// A key is its own value. Keys that begin with `disk` are not in memory.
+private final class HeldStore: KeyValueBatchService {
+    struct State {
+        var proposals: [(runs: [WriteRun], done: @Sendable (Int, Result<UInt64, RequestError>) -> Void)] = []
+        var confirmations: [(reads: Int, done: @Sendable (Result<Void, RequestError>) -> Void)] = []
+        var diskTasks: [(keys: [[UInt8]], done: @Sendable ([Result<[UInt8]?, RequestError>]) -> Void)] = []
+        var valuesRead = 0
+        var isAlone = false
+    }
+
+    let state = Mutex(State())
+    var seen: State { state.withLock { $0 } }
+
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {
+        state.withLock { $0.proposals.append((runs, completion)) }
+    }
+
+    func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { seen.isAlone }
+
+    func confirm(
+        _ consistency: ReadConsistency, reads: Int,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        state.withLock { $0.confirmations.append((reads, completion)) }
+    }
+
+    func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard !key.starts(with: "disk".utf8) else { return false }
+        state.withLock { $0.valuesRead += 1 }
+        body(key)
+        return true
+    }
+
+    func read(
+        _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
+    ) {
+        state.withLock { $0.diskTasks.append((keys, completion)) }
+    }
+}
+
+private final class Client: KeyClient {
+    var answers: [UInt64: String] = [:]
+    var sends = 0
+    /// The answers that it has room for.
+    var capacity = Int.max
+    var isGone = false
+
+    func room(for tag: UInt64) -> AnswerRoom { isGone ? .gone : answers.count < capacity ? .free : .full }
+
+    func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
+        #expect(answers[tag] == nil, "request \(tag) is answered twice")
+        answers[tag] =
+            switch answer {
+            case .number(let number): "\(number)"
+            case .value(let value): value.map { String(decoding: $0, as: UTF8.self) } ?? "none"
+            case .failed(.unknown, _): "unknown"
+            case .failed(.invalid, _): "invalid"
+            case .failed: "unavailable"
+            case .refused: "refused"
+            }
+        return 0
+    }
+
+    func sendAnswers() { sends += 1 }
+}
+
+@Suite(.shared) struct KeyRequestsTests {
+    private struct Loop {
+        let loop = EmbeddedEventLoop()
+        let store = HeldStore()
+        let requests: KeyRequests
+
+        init() { requests = RequestLayer { [store] in .success(store) }.requests(on: loop) }
+
+        func submit(_ operation: KeyOperation, _ client: Client, _ tag: Int, timeout: UInt64 = 1 << 50) {
+            var request = KeyRequest(
+                from: client, tag: UInt64(tag), caller: .unchecked, operation: nil, receivedBytes: 0)
+            request.timeout = timeout
+            requests.submit(operation, request)
+        }
+
+        /// Lets the timer of the deadlines end, as nothing waits any more.
+        func finish() { loop.advanceTime(by: .seconds(1)) }
+    }
+
+    private static func put(_ key: String) -> KeyOperation {
+        .write(.put(key: Array(key.utf8), value: [1]), session: nil)
+    }
+    private static func get(_ key: String) -> KeyOperation { .get(key: Array(key.utf8), .linearizable) }
+
+    @Test func theWritesOfOnePassShareAProposalAndABadOneFailsAlone() throws {
+        let (run, one, other) = (Loop(), Client(), Client())
+        run.submit(Self.put("a"), one, 0)
+        run.submit(Self.put(""), one, 1)
+        run.submit(Self.put("b"), one, 2)
+        run.submit(Self.put("c"), other, 0)
+        #expect(run.store.seen.proposals.isEmpty && one.answers == [1: "invalid"])
+        run.loop.run()
+        let proposal = try #require(run.store.seen.proposals.first)
+        #expect(proposal.runs.count == 1)
+        #expect(try WriteBatch(validating: proposal.runs[0].payload).map(\.key) == [[97], [98], [99]])
+        proposal.done(0, .success(7))
+        run.finish()
+        #expect(one.answers == [0: "7", 1: "invalid", 2: "8"] && other.answers == [0: "9"])
+        #expect(one.sends == 1 && other.sends == 1)
+    }
+
+    @Test func runsKeepTheOrderAndFailApart() throws {
+        let (run, client) = (Loop(), Client())
+        let delete = KeyOperation.write(.delete(key: [1]), session: nil)
+        let increment = KeyOperation.write(.increment(key: [1], by: 1), session: nil)
+        for (tag, operation) in [Self.put("a"), Self.put("b"), delete, delete, increment, Self.put("c")].enumerated() {
+            run.submit(operation, client, tag)
+        }
+        run.loop.run()
+        let proposal = try #require(run.store.seen.proposals.first)
+        #expect(proposal.runs.map(\.count) == [2, 2, 1, 1])
+        let full = Result<UInt64, RequestError>.failure(.unavailable("the disk is nearly full"))
+        for (place, result) in [full, .success(4), .success(40), full].enumerated() { proposal.done(place, result) }
+        run.finish()
+        #expect((0..<6).map { client.answers[$0] } == ["unavailable", "unavailable", "4", "5", "40", "unavailable"])
+    }
+
+    @Test func aReadWaitsForAConfirmationThatWasAskedForAfterItArrived() {
+        let (run, client) = (Loop(), Client())
+        run.submit(Self.get("a"), client, 0)
+        run.submit(Self.get("b"), client, 1)
+        run.loop.run()
+        run.submit(Self.get("c"), client, 2)
+        run.loop.run()
+        let confirmations = run.store.seen.confirmations
+        #expect(confirmations.map(\.reads) == [2, 1] && run.store.seen.valuesRead == 0)
+        confirmations.first?.done(.success(()))
+        run.loop.run()
+        #expect(client.answers == [0: "a", 1: "b"])
+        confirmations.last?.done(.failure(.unavailable("no leader")))
+        run.finish()
+        #expect(client.answers[2] == "unavailable" && run.store.seen.valuesRead == 2)
+    }
+
+    @Test func noValueIsReadForAClientWithoutRoom() {
+        let (run, client) = (Loop(), Client())
+        run.store.state.withLock { $0.isAlone = true }
+        client.capacity = 2
+        for tag in 0..<10 { run.submit(Self.get("a"), client, tag, timeout: 0) }
+        run.finish()
+        #expect(client.answers == [0: "a", 1: "a"] && run.store.seen.valuesRead == 2)
+        client.capacity = 5
+        run.requests.resume(client)
+        #expect(Set(client.answers.keys) == [0, 1, 2, 3, 4])
+        client.isGone = true
+        run.requests.resume(client)
+        #expect(run.store.seen.valuesRead == 5 && run.store.seen.confirmations.isEmpty)
+    }
+
+    @Test func readersHaveFewTasksAndMayStopEarly() {
+        let (run, client) = (Loop(), Client())
+        run.store.state.withLock { $0.isAlone = true }
+        for tag in 0..<100 { run.submit(Self.get("disk\(tag)"), client, tag) }
+        var done = 0
+        while done < run.store.seen.diskTasks.count {
+            let task = run.store.seen.diskTasks[done]
+            #expect(run.store.seen.diskTasks.count - done <= ConfirmedReads.diskTasksMax)
+            #expect(task.keys.count <= ConfirmedReads.diskTaskKeysMax)
+            task.done(task.keys.prefix(5).map { .success($0) })
+            done += 1
+            run.loop.run()
+        }
+        run.finish()
+        #expect((0..<100).allSatisfy { client.answers[$0] == "disk\($0)" })
+    }
+
+    @Test func aDeadlineAnswersOnceAndSaysWhetherAWriteMayStillHappen() {
+        let (run, client) = (Loop(), Client())
+        run.submit(Self.put("a"), client, 0, timeout: 0)
+        run.submit(Self.put("b"), client, 1)
+        run.submit(Self.get("a"), client, 2, timeout: 0)
+        run.loop.advanceTime(by: .milliseconds(PendingRequests.sweepMilliseconds))
+        #expect(client.answers == [0: "unknown", 2: "unavailable"])
+        run.store.seen.proposals.first?.done(0, .success(1))
+        run.store.seen.confirmations.first?.done(.success(()))
+        run.finish()
+        #expect(client.answers == [0: "unknown", 1: "2", 2: "unavailable"])
+    }
+}
