@@ -55,7 +55,6 @@ extension RESPRequest {
 
     static func authentication(_ parser: RESPParser) -> RESPRequest {
         switch parser.argumentCount {
-        case 1: return wrongArity("auth")
         case 2: return .signIn(.token(String(decoding: credential(parser, 1), as: UTF8.self)), nil)
         case 3: return .signIn(password(parser, at: 1), nil)
         default: return .reply(.error("ERR syntax error"))
@@ -73,7 +72,6 @@ extension RESPRequest {
 
     static func clientSetting(_ parser: RESPParser) -> RESPRequest {
         let count = parser.argumentCount
-        guard count >= 2 else { return wrongArity("client") }
         func taking(_ arguments: Int, _ name: String, _ request: @autoclosure () -> RESPRequest) -> RESPRequest {
             count == arguments + 2 ? request() : wrongArity("client|" + name)
         }

@@ -3,39 +3,13 @@
 // on the command line and can't be changed here.
 import NIOCore
 
-/// A command as `COMMAND INFO` describes it.
-private struct CommandDescription {
-    var name: String
-    /// The number of arguments, including the name; -N means at least N.
-    var arity: Int
-    var flags: [String]
-    /// The positions of the keys: first, last, step.
-    var keys: (Int, Int, Int)
+extension RESPCommand {
+    fileprivate static let listed: [RESPCommand] = all.filter { $0.flags != nil }
 
-    init(_ name: String, _ arity: Int, _ flags: [String] = ["fast"], keys: (Int, Int, Int) = (0, 0, 0)) {
-        self.name = name
-        self.arity = arity
-        self.flags = flags
-        self.keys = keys
-    }
-
-    static let all: [CommandDescription] = {
-        let one = (1, 1, 1)
-        let write = ["write", "denyoom", "fast"]
-        return [
-            .init("auth", -2), .init("client", -2), .init("command", -1), .init("config", -2),
-            .init("decr", 2, write, keys: one), .init("decrby", 3, write, keys: one),
-            .init("del", -2, ["write"], keys: (1, -1, 1)), .init("delete", 2, ["write"], keys: one), .init("echo", 2),
-            .init("get", 2, ["readonly", "fast"], keys: one), .init("hello", -1), .init("incr", 2, write, keys: one),
-            .init("incrby", 3, write, keys: one), .init("info", -1), .init("ping", -1), .init("quit", -1),
-            .init("select", 2), .init("session", -2, ["write", "denyoom"]),
-            .init("set", -3, ["write", "denyoom"], keys: one),
-        ]
-    }()
-
-    var reply: RESPReply {
+    /// The command as `COMMAND INFO` describes it.
+    fileprivate var reply: RESPReply {
         .array([
-            .bulk(Array(name.utf8)), .integer(arity), .array(flags.map { .status($0) }), .integer(keys.0),
+            .bulk(Array(name.utf8)), .integer(arity), .array((flags ?? []).map { .status($0) }), .integer(keys.0),
             .integer(keys.1), .integer(keys.2), .array([]), .array([]), .array([]), .array([]),
         ])
     }
@@ -52,17 +26,17 @@ extension RESPRequest {
         }
         switch parser.withArgument(1, CommandName.pack) {
         case CommandName.count:
-            return count == 2 ? .reply(.integer(CommandDescription.all.count)) : wrongArity("command|count")
+            return count == 2 ? .reply(.integer(RESPCommand.listed.count)) : wrongArity("command|count")
         case CommandName.list:
             guard count == 2 else { return .reply(.error("ERR syntax error: COMMAND LIST takes no filter here")) }
-            return .reply(.array(CommandDescription.all.map { .bulk(Array($0.name.utf8)) }))
+            return .reply(.array(RESPCommand.listed.map { .bulk(Array($0.name.utf8)) }))
         case CommandName.info:
             guard count - 2 <= RESPLimits.namesMax else { return tooManyNames("COMMAND INFO") }
-            let asked = count == 2 ? CommandDescription.all.map(\.name) : names()
+            let asked = count == 2 ? RESPCommand.listed.map(\.name) : names()
             return .reply(
                 .array(
                     asked.map { name in
-                        CommandDescription.all.first { $0.name == name }?.reply ?? .nullArray
+                        RESPCommand.listed.first { $0.name == name }?.reply ?? .nullArray
                     }))
         // The descriptions are in the documents only.
         case CommandName.docs: return .reply(.map([]))
@@ -82,7 +56,6 @@ extension RESPRequest {
 
     static func configuration(_ parser: RESPParser) -> RESPRequest {
         let count = parser.argumentCount
-        guard count >= 2 else { return wrongArity("config") }
         guard parser.withArgument(1, CommandName.pack) == CommandName.get else {
             return .reply(.error("ERR CONFIG knows GET only; settings are given on the server's command line"))
         }

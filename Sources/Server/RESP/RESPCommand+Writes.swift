@@ -56,7 +56,6 @@ extension RESPRequest {
 
     static func session(_ parser: RESPParser) -> RESPRequest {
         let count = parser.argumentCount
-        guard count >= 2 else { return wrongArity("session") }
         switch parser.withArgument(1, CommandName.pack) {
         case CommandName.open: return count == 2 ? .change(.openSession) : wrongArity("session|open")
         case CommandName.close:

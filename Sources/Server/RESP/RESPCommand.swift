@@ -29,7 +29,7 @@ enum RESPRequest {
     case crossProtocol
 }
 
-/// A command's name as one number, letters in lower case, so that a command is found by comparing integers.
+/// A short word as one number, letters in lower case, so that it is found by comparing integers.
 enum CommandName {
     static let get = pack("get")
     static let set = pack("set")
@@ -39,25 +39,14 @@ enum CommandName {
     static let incrBy = pack("incrby")
     static let decr = pack("decr")
     static let decrBy = pack("decrby")
-    static let session = pack("session")
     static let open = pack("open")
     static let close = pack("close")
     static let sequence = pack("seq")
     static let acknowledged = pack("ack")
-    static let ping = pack("ping")
-    static let echo = pack("echo")
     static let quit = pack("quit")
-    static let command = pack("command")
-    static let config = pack("config")
-    static let client = pack("client")
-    static let select = pack("select")
-    static let hello = pack("hello")
     static let info = pack("info")
-    static let multi = pack("multi")
     static let exec = pack("exec")
     static let discard = pack("discard")
-    static let post = pack("post")
-    static let host = pack("host:")
     static let auth = pack("auth")
     static let id = pack("id")
     static let getName = pack("getname")
@@ -71,14 +60,17 @@ enum CommandName {
     static let list = pack("list")
     static let docs = pack("docs")
 
-    /// Up to 8 bytes as a number; 0 for a longer name or one that starts with a zero byte, which no command has.
+    static var bytesMax: Int { 8 }
+
+    static func lowercased(_ byte: UInt8) -> UInt8 {
+        byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
+    }
+
+    /// Up to 8 bytes as a number; 0 for a longer word or one that starts with a zero byte, which no command has.
     static func pack(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
-        guard bytes.count <= 8, bytes.first != 0 else { return 0 }
+        guard bytes.count <= bytesMax, bytes.first != 0 else { return 0 }
         var packed: UInt64 = 0
-        for byte in bytes {
-            let isUpper = byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z")
-            packed = packed << 8 | UInt64(isUpper ? byte | 0x20 : byte)
-        }
+        for byte in bytes { packed = packed << 8 | UInt64(lowercased(byte)) }
         return packed
     }
 
@@ -87,43 +79,90 @@ enum CommandName {
     }
 }
 
+/// One command: how `COMMAND INFO` describes it, and how it is read. A new command is a new row of ``all``.
+struct RESPCommand: Sendable {
+    let name: String
+    /// The number of arguments, including the name; -N means at least N.
+    let arity: Int
+    /// Nil for a name that is only recognised to be refused; `COMMAND` does not list it.
+    let flags: [String]?
+    /// The positions of the keys: first, last, step.
+    let keys: (Int, Int, Int)
+    /// Gets a command with the right number of arguments.
+    fileprivate let read: @Sendable (RESPParser) -> RESPRequest
+
+    private init(
+        _ name: String, _ arity: Int, _ flags: [String]? = ["fast"], keys: (Int, Int, Int) = (0, 0, 0),
+        _ read: @escaping @Sendable (RESPParser) -> RESPRequest
+    ) {
+        (self.name, self.arity, self.flags, self.keys, self.read) = (name, arity, flags, keys, read)
+    }
+
+    /// In the order of the names.
+    static let all: [RESPCommand] = {
+        let (one, counting) = ((1, 1, 1), ["write", "denyoom", "fast"])
+        let write: @Sendable (RESPParser) -> RESPRequest = { .write($0, from: 0, session: nil) }
+        return [
+            RESPCommand("auth", -2) { .authentication($0) },
+            RESPCommand("client", -2) { .clientSetting($0) },
+            RESPCommand("command", -1) { .commandTable($0) },
+            RESPCommand("config", -2) { .configuration($0) },
+            RESPCommand("decr", 2, counting, keys: one, write),
+            RESPCommand("decrby", 3, counting, keys: one, write),
+            RESPCommand("del", -2, ["write"], keys: (1, -1, 1), write),
+            RESPCommand("delete", 2, ["write"], keys: one, write),
+            RESPCommand("echo", 2) { .reply(.bulk($0.argument(1))) },
+            RESPCommand("get", 2, ["readonly", "fast"], keys: one) { _ in .get },
+            RESPCommand("hello", -1) { .greeting($0) },
+            RESPCommand("host:", -1, nil) { _ in .crossProtocol },
+            RESPCommand("incr", 2, counting, keys: one, write),
+            RESPCommand("incrby", 3, counting, keys: one, write),
+            RESPCommand("info", -1) { _ in .info },
+            RESPCommand("multi", -1, nil) { _ in .multi },
+            RESPCommand("ping", -1) { .ping($0) },
+            RESPCommand("post", -1, nil) { _ in .crossProtocol },
+            RESPCommand("quit", -1) { _ in .reply(.goodbye) },
+            RESPCommand("select", 2) { .select($0) },
+            RESPCommand("session", -2, ["write", "denyoom"]) { .session($0) },
+            RESPCommand("set", -3, ["write", "denyoom"], keys: one) { $0.argumentCount == 3 ? .set : write($0) },
+        ]
+    }()
+
+    /// 0 for a long name.
+    private static let packedNames: [UInt64] = all.map { Array($0.name.utf8).withUnsafeBytes(CommandName.pack) }
+
+    /// The row of a name, in any case of letters.
+    fileprivate static func row(of name: UnsafeRawBufferPointer) -> Int? {
+        guard name.count > CommandName.bytesMax else {
+            let packed = CommandName.pack(name)
+            return packed == 0 ? nil : packedNames.firstIndex(of: packed)
+        }
+        let text = name.prefix(64).map { CommandName.lowercased($0) }
+        return all.firstIndex { $0.name.utf8.elementsEqual(text) }
+    }
+}
+
 extension RESPRequest {
     /// Interprets the command that `parser` has just parsed.
     init(_ parser: RESPParser) {
-        let count = parser.argumentCount
-        switch parser.withArgument(0, CommandName.pack) {
-        case CommandName.get:
-            self = count == 2 ? .get : Self.wrongArity("get")
-        case CommandName.set where count == 3: self = .set
-        case CommandName.set, CommandName.delete, CommandName.incr, CommandName.incrBy, CommandName.decr,
-            CommandName.decrBy:
-            self = Self.write(parser, from: 0, session: nil)
-        case CommandName.session: self = Self.session(parser)
-        case CommandName.del:
-            self = Self.write(parser, from: 0, session: nil)
-        case CommandName.ping:
-            self = count == 1 ? .reply(.pong) : count == 2 ? .reply(.bulk(parser.argument(1))) : Self.wrongArity("ping")
-        case CommandName.echo:
-            self = count == 2 ? .reply(.bulk(parser.argument(1))) : Self.wrongArity("echo")
-        case CommandName.quit: self = .reply(.goodbye)
-        case CommandName.command: self = Self.commandTable(parser)
-        case CommandName.config: self = Self.configuration(parser)
-        case CommandName.client: self = Self.clientSetting(parser)
-        case CommandName.select:
-            let isZero = count == 2 && parser.withArgument(1) { $0.elementsEqual([UInt8(ascii: "0")]) }
-            self =
-                count != 2
-                ? Self.wrongArity("select")
-                : .reply(isZero ? .ok : .error("ERR DB index is out of range: there is one database, number 0"))
-        case CommandName.hello: self = Self.greeting(parser)
-        case CommandName.auth: self = Self.authentication(parser)
-        case CommandName.info: self = .info
-        case CommandName.multi: self = .multi
-        case CommandName.post, CommandName.host: self = .crossProtocol
-        default:
+        guard let row = parser.withArgument(0, RESPCommand.row) else {
             let name = parser.withArgument(0) { String(decoding: $0.prefix(64), as: UTF8.self) }
             self = .reply(.error("ERR unknown command '\(name)'"))
+            return
         }
+        let (arity, count) = (RESPCommand.all[row].arity, parser.argumentCount)
+        let fits = arity < 0 ? count >= -arity : count == arity
+        self = fits ? RESPCommand.all[row].read(parser) : Self.wrongArity(RESPCommand.all[row].name)
+    }
+
+    fileprivate static func ping(_ parser: RESPParser) -> RESPRequest {
+        let count = parser.argumentCount
+        return count == 1 ? .reply(.pong) : count == 2 ? .reply(.bulk(parser.argument(1))) : wrongArity("ping")
+    }
+
+    fileprivate static func select(_ parser: RESPParser) -> RESPRequest {
+        let isZero = parser.argument(1) == [UInt8(ascii: "0")]
+        return .reply(isZero ? .ok : .error("ERR DB index is out of range: there is one database, number 0"))
     }
 
     static func wrongArity(_ name: String) -> RESPRequest {
