@@ -50,10 +50,10 @@ public final class HostCounters: Sendable {
 extension ClusterHost {
     /// Refreshes the gauges that only the host's thread can compute. Called with each node heartbeat.
     func refreshCounters() {
-        var waiting = parked.count + forwarded.count
+        var waiting = parked.commandCount + forwarded.commandCount
         var bytes = 0
         for group in schedule.awake {
-            waiting += group.proposals.count + group.writes.count + group.reads.confirmingCount
+            waiting += group.proposals.commandCount + group.writes.count + group.reads.confirmingCount
             if group.core.role == .leader { bytes += group.core.bytesInFlight }
         }
         inbox.counters.waitingRequests.store(UInt64(waiting), ordering: .relaxed)

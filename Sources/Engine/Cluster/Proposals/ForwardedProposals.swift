@@ -26,6 +26,7 @@ struct ForwardedProposals {
 
     var isEmpty: Bool { sent.isEmpty }
     var count: Int { sent.count }
+    var commandCount: Int { sent.reduce(0) { $0 + $1.proposal.commandCount } }
 
     func contains(where isMeant: (SentProposal) -> Bool) -> Bool { sent.contains(where: isMeant) }
 

@@ -9,6 +9,7 @@ struct ParkedProposals {
     private(set) var bytes = 0
 
     var isEmpty: Bool { count == 0 }
+    var commandCount: Int { waiting.values.reduce(0) { $0 + $1.commandCount } }
     /// The groups with parked proposals, sorted.
     var groups: [GroupID] { waiting.keys.sorted() }
 

@@ -125,6 +125,8 @@ public struct Proposal: Sendable {
 }
 
 extension [Proposal] {
+    var commandCount: Int { reduce(0) { $0 + $1.commandCount } }
+
     func fail(_ error: RequestError) {
         for proposal in self { proposal.answer(.failure(error)) }
     }
@@ -173,7 +175,7 @@ struct PendingWrites {
             expired += entries[position].proposals.map(\.proposal).filter { $0.deadline <= now }
             entries[position].proposals.removeAll { $0.proposal.deadline <= now }
         }
-        count -= expired.reduce(0) { $0 + $1.commandCount }
+        count -= expired.commandCount
         return expired
     }
 }

@@ -21,6 +21,7 @@ struct ProposalQueue {
 
     var isEmpty: Bool { waiting.isEmpty }
     var count: Int { waiting.count }
+    var commandCount: Int { waiting.commandCount }
 
     mutating func append(_ proposal: Proposal) { waiting.append(proposal) }
 

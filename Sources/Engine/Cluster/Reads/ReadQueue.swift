@@ -19,7 +19,7 @@ struct ReadQueue {
     var hasWaiting: Bool { !waiting.isEmpty }
     var isEmpty: Bool { waiting.isEmpty && retrying.isEmpty && confirming.isEmpty && confirmed.isEmpty }
     /// Reads that wait for a confirmation.
-    var confirmingCount: Int { confirming.reduce(0) { $0 + $1.requests.count } }
+    var confirmingCount: Int { confirming.lazy.flatMap(\.requests).reduce(0) { $0 + Int($1.count) } }
 
     mutating func append(_ request: ReadRequest) { waiting.append(request) }
 
