@@ -48,6 +48,8 @@ final class KeyRouteHandler: ChannelDuplexHandler {
     /// The operation that the request layer has, and its answer until that is written.
     private var running: KeyOperation?
     private var answer: JSONAnswer?
+    /// Completes when the socket has accepted the newest answer of this handler.
+    private var answerWritten: EventLoopFuture<Void>?
     /// Requests that Hummingbird has not answered yet.
     private var passedCount = 0
     private var isProceeding = false
@@ -141,7 +143,11 @@ final class KeyRouteHandler: ChannelDuplexHandler {
         case .part(let part):
             if case .head = part { passedCount += 1 }
             context.fireChannelRead(wrapInboundOut(part))
-        case .end: context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        case .end:
+            // If Hummingbird has seen no request, it closes the connection at once, which discards pending writes.
+            (answerWritten ?? context.eventLoop.makeSucceededVoidFuture()).assumeIsolated().whenComplete { _ in
+                self.context?.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+            }
         case .failure(let error): context.fireErrorCaught(error)
         }
     }
@@ -219,7 +225,7 @@ extension KeyRouteHandler: KeyClient {
         head.headerFields.append(date.current())
         context.write(wrapOutboundOut(.head(head)), promise: nil)
         context.write(wrapOutboundOut(.body(answer.body)), promise: nil)
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
+        answerWritten = context.writeAndFlush(wrapOutboundOut(.end(nil)))
     }
 
     private static let contentType = HTTPField(name: .contentType, value: "application/json")

@@ -184,6 +184,31 @@ private final class LargeValues: KeyValueBatchService {
         try wire.finish()
     }
 
+    /// Go's client measures the bandwidth with a ping for each round trip.
+    @Test func aClientMayPingWhileALongAnswerLeaves() throws {
+        let wire = try Wire()
+        for _ in 0..<10 {
+            for window in [0, 65_535] {
+                wire.channel.pipeline.fireUserInboundEventTriggered(
+                    NIOHTTP2WindowUpdatedEvent(
+                        streamID: .rootStream, inboundWindowSize: nil, outboundWindowSize: window))
+            }
+            try wire.send(.ping(HTTP2PingData(), ack: false))
+        }
+        #expect(try wire.sent().isEmpty && wire.channel.isActive)
+        try wire.finish()
+    }
+
+    @Test func framesForUnknownStreamsEndTheConnection() throws {
+        let wire = try Wire()
+        for _ in 0...GRPCConnection.strayFramesMax {
+            #expect(wire.channel.isActive)
+            wire.channel.pipeline.fireErrorCaught(NIOHTTP2Errors.noSuchStream(streamID: 99))
+        }
+        #expect(!wire.channel.isActive)
+        try wire.finish()
+    }
+
     @Test func aStoppingNodeServesCallsThatWereOnTheirWay() throws {
         let wire = try Wire()
         wire.channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain())

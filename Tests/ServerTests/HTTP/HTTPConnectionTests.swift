@@ -65,6 +65,18 @@ import Testing
         }
     }
 
+    @Test func aClientThatClosesItsSideGetsALargeValueWhole() async throws {
+        let (store, value) = (FakeStore(), String(repeating: "v", count: 12 << 20))
+        store.set("k", Array(value.utf8))
+        try await withServer(store) { port in
+            let client = try LoopbackClient(port: port)
+            try await client.send("GET /get?key=k HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            client.closeSending()
+            let answer = try await client.receiveAll().utf8
+            #expect(answer.count > value.utf8.count && answer.last == UInt8(ascii: "}"))
+        }
+    }
+
     private func ask(_ port: Int, _ line: String, _ body: String = "", fields: String = "") async throws -> String {
         let head = "\(line) HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\(fields)"
         return try await exchange(port, Array("\(head)Content-Length: \(body.utf8.count)\r\n\r\n\(body)".utf8))

@@ -13,8 +13,6 @@ final class ConfirmedReads {
     static let diskTasksMax = 2
     static let diskTaskKeysMax = 32
     static let diskTaskBytesMax = 1024 * 1024
-    /// Bytes of values that wait for the users' confirmation. Beyond that, a key is read again afterwards.
-    static let heldBytesMax = 2 * KeyValueLimits.valueBytesMax
 
     let store: any KeyValueBatchService
     private let open: OpenRequests
@@ -23,7 +21,6 @@ final class ConfirmedReads {
     private var withoutRoom: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
     private var forDisk = CircularBuffer<RequestBatch>()
     private var diskTasks = 0
-    private var heldBytes = 0
 
     init(store: any KeyValueBatchService, open: OpenRequests, users: UsersWait) {
         self.store = store
@@ -54,6 +51,7 @@ final class ConfirmedReads {
 
     func resume(_ client: any KeyClient) {
         guard let reads = withoutRoom.removeValue(forKey: ObjectIdentifier(client)) else { return }
+        open.setAside(-reads.count)
         let now = MonotonicClock.now()
         for (var read, key) in reads {
             read.deadline = now + read.request.timeout
@@ -70,7 +68,9 @@ final class ConfirmedReads {
     private func findsRoom(_ read: OpenRequest, key: UnsafeRawBufferPointer) -> Bool {
         switch read.request.client.room(for: read.request.tag) {
         case .free: return true
-        case .full: withoutRoom[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
+        case .full:
+            withoutRoom[ObjectIdentifier(read.request.client), default: []].append((read, Array(key)))
+            open.setAside(1)
         case .gone: open.abandon(read)
         }
         return false
@@ -115,17 +115,13 @@ final class ConfirmedReads {
         guard read.isCheckedAgain else { return open.answer(read, with: .value(value)) }
         let key = Array(key)
         if read.request.caller.isConfirmed { return answerIfAllowed(read, value, key: key) }
-        let bytes = value?.count ?? 0
-        guard heldBytes + bytes <= Self.heldBytesMax else {
-            return users.enqueue(read, proceed: { [self] in serve(read, key: key) })
+        let bytes = key.count + (value?.count ?? 0)
+        // Values take at most half of the queue. Beyond that, the key is read again afterwards.
+        guard users.hasRoom(for: UsersWait.bytesMax / 2 + bytes) else {
+            return users.enqueue(read, bytes: key.count) { [self] in serve(read, key: key) }
         }
         let copy = value.map { Array($0) }
-        heldBytes += bytes
-        users.enqueue(read) { [self] in
-            heldBytes -= bytes
-        } proceed: { [self] in
-            copy.withBytes { answerIfAllowed(read, $0, key: key) }
-        }
+        users.enqueue(read, bytes: bytes) { [self] in copy.withBytes { answerIfAllowed(read, $0, key: key) } }
     }
 
     private func answerIfAllowed(_ read: OpenRequest, _ value: UnsafeRawBufferPointer?, key: [UInt8]) {

@@ -43,7 +43,7 @@ package final class KeyRequests {
         let bytes = operation.byteCount
         // While earlier writes wait, later ones must not overtake them.
         if request.caller.isUser, !users.isEmpty || !request.caller.isConfirmed {
-            users.enqueue(write) { [self] in add(change, bytes: bytes, write) }
+            users.enqueue(write, bytes: bytes) { [self] in add(change, bytes: bytes, write) }
         } else {
             add(change, bytes: bytes, write)
         }

@@ -122,6 +122,10 @@ final class OpenRequests {
         end(open, outcome, sent: sent)
     }
 
+    /// Takes requests that wait for their own client out of the count, or with a negative number back in. Their
+    /// connection bounds them, and clients that do not read must not use up the others' share.
+    func setAside(_ number: Int) { count -= number }
+
     /// Ends a request whose client is gone.
     func abandon(_ open: OpenRequest) { end(open, .rejected, sent: 0) }
 

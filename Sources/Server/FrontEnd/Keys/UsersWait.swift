@@ -1,11 +1,16 @@
 // Requests of one event loop that wait until the node's users are up to date; see ``UsersLease``. They go on in the
 // order of their arrival. A confirmation must never count for a request that arrived after it was asked for.
+import Base
+import Cluster
 
-/// Bounded by ``OpenRequests/requestsMax``. Each confirmation has a deadline.
+/// A bounded queue. Each confirmation has a deadline.
 final class UsersWait {
+    /// The bytes of keys and values that may wait.
+    static let bytesMax = 64 * 1024 * 1024
+
     private struct Waiter {
-        let request: OpenRequest
-        let ended: () -> Void
+        let open: OpenRequest
+        let bytes: Int
         let proceed: () -> Void
     }
 
@@ -13,27 +18,47 @@ final class UsersWait {
     /// Those for whom a confirmation is under way.
     private var asked: [Waiter] = []
     private var later: [Waiter] = []
+    private var bytes = 0
 
     init(_ open: OpenRequests) { self.open = open }
 
     var isEmpty: Bool { asked.isEmpty && later.isEmpty }
 
-    /// Calls `proceed` when the users are up to date, or refuses the request. `ended` runs in both cases.
-    func enqueue(_ request: OpenRequest, ended: @escaping () -> Void = {}, proceed: @escaping () -> Void) {
-        later.append(Waiter(request: request, ended: ended, proceed: proceed))
+    func hasRoom(for count: Int) -> Bool { bytes + count <= Self.bytesMax }
+
+    /// Calls `proceed` when the users are up to date, or answers the request: nothing is done for it then.
+    /// - Parameter count: the bytes that `proceed` holds.
+    func enqueue(_ request: OpenRequest, bytes count: Int, proceed: @escaping () -> Void) {
+        guard hasRoom(for: count) else {
+            let why = "too many requests wait until this node has confirmed the permissions; try again"
+            return open.answer(request, with: .failed(.unavailable(why)))
+        }
+        bytes += count
+        later.append(Waiter(open: request, bytes: count, proceed: proceed))
         ask()
     }
 
     private func ask() {
-        guard asked.isEmpty, let caller = later.first?.request.request.caller else { return }
+        guard asked.isEmpty, let caller = later.first?.open.request.caller else { return }
         swap(&asked, &later)
         caller.whenConfirmed(open.mailbox.callback { [self] (refusal: AccessRefusal?) in release(refusal) })
     }
 
     private func release(_ refusal: AccessRefusal?) {
-        for waiter in asked {
-            waiter.ended()
-            if let refusal { open.answer(waiter.request, with: .refused(refusal)) } else { waiter.proceed() }
+        // A failure holds for later requests too, so that none waits for two.
+        if refusal != nil { asked += exchange(&later, with: []) }
+        let now = MonotonicClock.now()
+        for (place, waiter) in asked.enumerated() {
+            bytes -= waiter.bytes
+            if let refusal {
+                // The first refusal is counted already.
+                if place > 0 { _ = waiter.open.request.caller.refuse(refusal, "authenticate", "") }
+                open.answer(waiter.open, with: .refused(refusal))
+            } else if waiter.open.deadline <= now {
+                open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
+            } else {
+                waiter.proceed()
+            }
         }
         asked = []
         ask()

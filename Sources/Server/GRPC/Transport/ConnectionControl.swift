@@ -12,6 +12,8 @@ struct ConnectionControl {
     static let tickSeconds = GRPCServerSettings.keepaliveTimeoutSeconds
     /// Pings that may come too early, between two answers of the server.
     static let pingStrikesMax = 2
+    /// The windows with which every connection begins (RFC 9113 §6.9.2).
+    static let firstWindowBytes = 65_535
 
     private enum Stage {
         case open
@@ -33,6 +35,7 @@ struct ConnectionControl {
     private var pingStrikes = 0
     /// The window when an update was written. NIOHTTP2 may hold the update back for a while.
     private var windowAtUpdate: Int?
+    private var clientsWindow = ConnectionControl.firstWindowBytes
 
     /// Whether the client was told to go away.
     var isEnding: Bool { if case .open = stage { false } else { true } }
@@ -51,6 +54,12 @@ struct ConnectionControl {
     mutating func noteStream(_ id: HTTP2StreamID) { newestStream = max(newestStream, id) }
 
     mutating func noteAnswer() { (lastPing, pingStrikes) = (nil, 0) }
+
+    /// A window that shrinks shows that a part of an answer has left. gRPC's clients ping while a long one arrives.
+    mutating func noteClientsWindow(_ bytes: Int) {
+        if bytes < clientsWindow { noteAnswer() }
+        clientsWindow = bytes
+    }
 
     /// The connection's window is refilled as bytes arrive. The windows of the streams bound what is buffered.
     mutating func noteWindow(_ bytes: Int) -> Frame? {

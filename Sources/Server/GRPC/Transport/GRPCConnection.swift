@@ -19,6 +19,8 @@ final class GRPCConnection: ChannelInboundHandler {
 
     /// Bytes of the answers of `KeyValue` that may wait for the client's window or the socket. Further reads wait.
     static let unsentBytesMax = 4 * 1024 * 1024
+    /// Frames for streams that do not exist. After each, NIOHTTP2 leaves the rest of the read in its buffer.
+    static let strayFramesMax = 16
 
     private final class Stream {
         /// At most one of the two is set; none after the call's last frame.
@@ -46,6 +48,7 @@ final class GRPCConnection: ChannelInboundHandler {
     private var isFlushDue = false
     private var unsentBytes = 0
     private var lacksRoom = false
+    private var strayFrames = 0
 
     /// - Parameter start: gives a call to its service.
     init(
@@ -72,8 +75,7 @@ extension GRPCConnection {
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        // Every connection begins with this window (RFC 9113 §6.9.2).
-        if let update = control.noteWindow(65_535) { write(update) }
+        if let update = control.noteWindow(ConnectionControl.firstWindowBytes) { write(update) }
         sendAnswers()
     }
 
@@ -114,8 +116,11 @@ extension GRPCConnection {
         // Each call causes several events, and a cast that fails is slow.
         let kind = type(of: event)
         if kind == NIOHTTP2WindowUpdatedEvent.self, let change = event as? NIOHTTP2WindowUpdatedEvent {
-            guard change.streamID == .rootStream, let bytes = change.inboundWindowSize else { return }
-            if let update = control.noteWindow(bytes) { later { $0.write(update) } }
+            guard change.streamID == .rootStream else { return }
+            if let bytes = change.outboundWindowSize { control.noteClientsWindow(bytes) }
+            if let bytes = change.inboundWindowSize, let update = control.noteWindow(bytes) {
+                later { $0.write(update) }
+            }
         } else if kind == StreamClosedEvent.self, let closed = event as? StreamClosedEvent {
             remove(closed.streamID)
             if control.isEnding { later { $0.closeIfDone() } }
@@ -129,7 +134,9 @@ extension GRPCConnection {
         switch error {
         case is NIOHTTP2Errors.StreamError: break
         // Also what a call causes that was on its way when the client was told to go away.
-        case is NIOHTTP2Errors.NoSuchStream: later { $0.beginEnding() }
+        case is NIOHTTP2Errors.NoSuchStream where strayFrames < Self.strayFramesMax:
+            strayFrames += 1
+            later { $0.beginEnding() }
         default: context.close(promise: nil)
         }
     }
@@ -316,9 +323,9 @@ extension GRPCConnection: KeyClient {
             switch output {
             case .headers(let metadata):
                 stream.hasSentHeaders = true
+                control.noteAnswer()
                 write(.headers(.init(headers: .response.adding(metadata))), to: id)
             case .message(let bytes):
-                control.noteAnswer()
                 let count = bytes.readableBytes
                 write(.data(.init(data: .byteBuffer(bytes))), to: id) { _ in service.noteSent(bytes: count) }
             case .status(let status, let metadata):
