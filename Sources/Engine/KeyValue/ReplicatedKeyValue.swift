@@ -63,7 +63,7 @@ public final class ReplicatedKeyValue: KeyValueService {
         _ change: KeyValueChange, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         do throws(RequestError) {
-            inbox.post(.propose(.keyValue, Proposal(try WriteRun(change), completion)))
+            inbox.post(.propose(.keyValue, try WriteRun(change).proposal(completion)))
         } catch {
             completion(.failure(error))
         }
@@ -74,7 +74,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void
     ) {
-        inbox.post(runs.indices.map { place in Proposal(runs[place]) { completion(place, $0) } }, to: .keyValue)
+        inbox.post(runs.indices.map { place in runs[place].proposal { completion(place, $0) } }, to: .keyValue)
     }
 
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
@@ -133,12 +133,12 @@ extension KeyValueStore {
     }
 }
 
-extension Proposal {
-    fileprivate init(_ run: WriteRun, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        self.init(
-            payload: run.payload, operations: UInt32(run.count), requiredLevel: run.requiredLevel,
-            completion: completion)
-        isChecked = true
+extension WriteRun {
+    fileprivate func proposal(_ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) -> Proposal {
+        var proposal = Proposal(
+            payload: payload, operations: UInt32(count), requiredLevel: requiredLevel, completion: completion)
+        proposal.isChecked = true
+        return proposal
     }
 }
 

@@ -22,14 +22,13 @@ extension Group {
 
     /// Whether this node leads the group without any other member, learners included, and no change is under way.
     private var leadsAlone: Bool {
-        core.hasCommittedInTerm && core.configurationEntries.isEmpty && core.progress.count == 1
-            && core.progress[0].id == core.id
+        core.progress.count == 1 && core.role == .leader && core.configurationEntries.isEmpty
     }
 
     /// Lets other threads read without a confirmation, once all that a former member may have shown is applied here.
     func allowUnconfirmedReads() {
         guard id == .keyValue, !isReadUnconfirmed, applier.isCurrent, leadsAlone else { return }
-        setReadUnconfirmed(true)
+        if core.hasCommittedInTerm, core.progress[0].id == core.id { setReadUnconfirmed(true) }
     }
 
     /// Call it after each step, before a message leaves: another member may show an entry before this node applies it.
