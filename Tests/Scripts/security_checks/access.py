@@ -73,8 +73,9 @@ def check_bootstrap(part, cluster):
 
 
 def route_paths():
-    sources = "".join(path.read_text() for path in (ROOT / "Sources/Server").rglob("*.swift"))
-    return sorted({re.sub(r"\{\w+\}", "admin", path) for path in re.findall(r'table\.add\(\s*"(/[^"]*)"', sources)})
+    """InterfaceTests keep this list complete."""
+    lines = (ROOT / "Tests/Interfaces/routes.txt").read_text().splitlines()
+    return sorted({line.split()[0].replace("*", "admin") for line in lines})
 
 
 def strangers(part):
