@@ -95,6 +95,7 @@ package struct NodeService: Service {
             options.settings.featureLevel = configuration.featureLevel
             options.storage.lsm.seed = UInt64.random(in: .min ... .max)
             options.storage.lsm.allocator = runtimeOptions.allocator
+            options.storage.lsm.memtableHashIndex = true
             options.storage.lsm.compression = configuration.compression
             configuration.limitMemory(of: &options.storage.lsm)
             options.storage.hashLog.seed = UInt64.random(in: .min ... .max)
