@@ -3,6 +3,7 @@ import Base
 import Cluster
 import NIOCore
 import NIOEmbedded
+import ServerConfig
 import Storage
 import SuiteTraits
 import Synchronization
@@ -164,6 +165,38 @@ private final class Client: KeyClient {
         client.isGone = true
         run.requests.resume(client)
         #expect(run.store.seen.valuesRead == 5 && run.store.seen.confirmations.isEmpty)
+    }
+
+    @Test func aClientThatDoesNotReadLeavesOthersTheirShare() {
+        let (run, stuck, other) = (Loop(), Client(), Client())
+        run.store.state.withLock { $0.isAlone = true }
+        stuck.capacity = 0
+        let read = Self.get("a")
+        for tag in 0..<OpenRequests.requestsMax { run.submit(read, stuck, tag) }
+        run.submit(read, other, 0)
+        #expect(stuck.answers.isEmpty && other.answers == [0: "a"])
+        stuck.isGone = true
+        run.requests.resume(stuck)
+    }
+
+    @Test func writesThatWaitForTheUsersAreBoundedAndFailTogether() async throws {
+        let questions = Mutex<[@Sendable (Bool) -> Void]>([])
+        let lease = UsersLease(clock: AccessClock(now: { 1 }), version: { 0 }, hasPeers: { true }) { _, done in
+            questions.withLock { $0.append(done) }
+        }
+        let caller = try await FakeUsers().authenticator(lease: lease)
+            .authenticate(.password(user: "root", Array("secret".utf8)), from: RequestOrigin(listener: .resp))
+        let (run, client) = (Loop(), Client())
+        let value = [UInt8](repeating: 0, count: UsersWait.bytesMax / 4 - 1)
+        for tag in 0..<5 as Range<UInt64> {
+            run.requests.submit(
+                .write(.put(key: [1], value: value), session: nil),
+                KeyRequest(from: client, tag: tag, caller: caller, operation: nil, receivedBytes: 0))
+        }
+        #expect(client.answers == [4: "unavailable"])
+        for answer in questions.withLock({ $0 }) { answer(false) }
+        run.finish()
+        #expect((0..<4).allSatisfy { client.answers[$0] == "refused" } && run.store.seen.proposals.isEmpty)
     }
 
     @Test func readersHaveFewTasksAndMayStopEarly() {
