@@ -1,7 +1,6 @@
-// Applies ``GRPCRules`` to each call: it identifies the caller, checks each message, counts the rates, and records
-// administrative calls. The services behind it never see an unchecked message, and no stranger's message is decoded for
-// them. `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
-import AccessControl
+// Passes each call through ``ServiceRequests``: it identifies the caller, and translates each message with
+// ``GRPCRules``. The services behind it never see an unchecked message, and no stranger's message is decoded for them.
+// `Peer` is not behind it: that service decodes a handshake first, and then checks the certificate itself.
 import Foundation
 package import FrontEndKit
 import GRPCCore
@@ -18,14 +17,15 @@ extension Caller {
 /// Stands in front of every service but `Peer`.
 package struct AccessInterceptor: ServerInterceptor {
     let authenticator: Authenticator
-    let rules: GRPCRules
+    private let requests: ServiceRequests
+    private let rules = GRPCRules()
 
-    package init(authenticator: Authenticator, rules: GRPCRules) {
+    package init(authenticator: Authenticator, requests: ServiceRequests) {
         self.authenticator = authenticator
-        self.rules = rules
+        self.requests = requests
     }
 
-    /// For a server; empty when there is nothing to check.
+    /// For a server. It is empty if the node checks and records nothing; the transport then names the caller.
     var pipeline: [ConditionalInterceptor<any ServerInterceptor>] {
         guard authenticator.isActive else { return [] }
         return [.apply(self, to: .allExcluding(services: [Strata_V1_Peer.descriptor], methods: []))]
@@ -47,8 +47,7 @@ package struct AccessInterceptor: ServerInterceptor {
             var checked = request
             checked.messages = RPCAsyncSequence(
                 wrapping: request.messages.map { (message: Input) async throws -> Input in
-                    if rule.effect == .changes { try await caller.confirm() }
-                    try rule.check(message, caller)
+                    try await requests.admit(next: try rule.operation(message), from: caller)
                     return message
                 })
             return Self.answer(try await Caller.$ofCall.withValue(caller) { try await next(checked, context) }, caller)
@@ -56,37 +55,31 @@ package struct AccessInterceptor: ServerInterceptor {
         }
         let single = try await ServerRequest(stream: request)
         let message = single.message
-        let effect = rule.effect
-        if effect == .changes { try await caller.confirm() }
-        try rule.check(message, caller)
-        try caller.admit(
-            bytes: caller.countedBytes(of: message), isUrgent: method.service == Strata_V1_Admin.descriptor)
+        let operation = try rule.operation(message)
+        try await requests.admit(operation, from: caller, bytes: caller.countedBytes(of: message))
         let response: StreamingServerResponse<Output>
         do {
             response = try await Caller.$ofCall.withValue(caller) {
                 try await next(StreamingServerRequest(single: single), context)
             }
         } catch {
-            Self.record(rule, message, caller, AuditEvent.Outcome(error))
+            Self.record(operation, message, caller, AuditEvent.Outcome(error))
             throw error
         }
         if rule.shape == .download {
-            Self.record(rule, message, caller, .ok)
+            Self.record(operation, message, caller, .ok)
             return Self.answer(response, caller) { writer in
                 RPCWriter(
                     wrapping: WatchedWriter(writer: writer) { answers in
-                        try await caller.pace(answers, until: context.cancellation)
-                        if effect == .changes { try await caller.confirm() }
-                        try rule.check(message, caller)
+                        try await requests.release(
+                            part: caller.countedBytes(ofAll: answers), of: operation, to: caller
+                        ) { context.cancellation.isCancelled }
                     })
             }
         }
-        if effect == .reads, caller.user != nil {
-            try await caller.confirm()
-            try rule.check(message, caller)
-        }
-        guard rule.auditAction != nil || authenticator.limits.countsBytes else { return response }
-        return try await Self.settle(response, rule, message, caller)
+        try await requests.release(answerOf: operation, to: caller)
+        guard operation.audit != nil || authenticator.limits.countsBytes else { return response }
+        return try await Self.settle(response, operation, message, caller)
     }
 
     /// A streaming method runs while its answers are written, after the interceptor has returned.
@@ -102,16 +95,19 @@ package struct AccessInterceptor: ServerInterceptor {
 
     /// Records and counts the one answer of a call before it is sent: a client that hangs up must not escape the log.
     private static func settle<Output>(
-        _ response: StreamingServerResponse<Output>, _ rule: GRPCRule, _ message: any Sendable, _ caller: Caller
+        _ response: StreamingServerResponse<Output>, _ operation: ServiceOperation, _ message: any Sendable,
+        _ caller: Caller
     ) async throws -> StreamingServerResponse<Output> {
-        if case .failure(let error) = response.accepted { record(rule, message, caller, AuditEvent.Outcome(error)) }
+        if case .failure(let error) = response.accepted {
+            record(operation, message, caller, AuditEvent.Outcome(error))
+        }
         let contents = try response.accepted.get()
         let held = HeldAnswers<Output>()
         let trailers = try await contents.producer(RPCWriter(wrapping: held))
         let answers = held.answers
         for answer in answers {
             let outcome = (answer as? any AnswerWithError)?.outcome ?? .ok
-            record(rule, message, caller, outcome == .ok ? .ok : outcome == .failed ? .unknown : .failed)
+            record(operation, message, caller, outcome == .ok ? .ok : outcome == .failed ? .unknown : .failed)
             caller.count(bytes: caller.countedBytes(of: answer))
         }
         return StreamingServerResponse(metadata: contents.metadata) { writer in
@@ -122,18 +118,13 @@ package struct AccessInterceptor: ServerInterceptor {
 
     /// The request is the event's detail. No administrative request holds a secret.
     private static func record(
-        _ rule: GRPCRule, _ message: any Sendable, _ caller: Caller, _ outcome: AuditEvent.Outcome
+        _ operation: ServiceOperation, _ message: any Sendable, _ caller: Caller, _ outcome: AuditEvent.Outcome
     ) {
-        guard let action = rule.auditAction, caller.authenticator.audit != nil else { return }
-        let detail = try? (message as? any SwiftProtobuf.Message)?.jsonString()
-        caller.record(action, rule.subject(message).auditName, outcome, detail: detail ?? "")
+        caller.record(operation, outcome, detail: (try? (message as? any SwiftProtobuf.Message)?.jsonString()) ?? "")
     }
 }
 
 extension Caller {
-    /// How long a stream sleeps before it asks again whether the rates have room.
-    private static let pacingPause = Duration.milliseconds(20)
-
     /// The size of a message if bytes are limited, and else 0. Bulk data is not encoded for it.
     fileprivate func countedBytes(of message: some Sendable) -> Int {
         guard authenticator.limits.countsBytes else { return 0 }
@@ -143,16 +134,8 @@ extension Caller {
         return bytes?.count ?? 0
     }
 
-    /// Holds a stream's answers back until the rates of bytes have room, and ends the stream if that takes too long.
-    fileprivate func pace(_ answers: [some Sendable], until end: ServerContext.RPCCancellationHandle) async throws {
-        guard authenticator.limits.countsBytes else { return }
-        let bytes = answers.reduce(0) { $0 + countedBytes(of: $1) }
-        let clock = authenticator.clock
-        let deadline = clock.now() + RateTable.debtNanosecondsMax
-        while let refusal = authenticator.limits.admit(requests: 0, bytes: bytes, host: origin.host, user: user) {
-            guard clock.now() < deadline, !end.isCancelled, !Task.isCancelled else { throw refusal }
-            await clock.sleep(Self.pacingPause)
-        }
+    fileprivate func countedBytes(ofAll messages: [some Sendable]) -> Int {
+        authenticator.limits.countsBytes ? messages.reduce(0) { $0 + countedBytes(of: $1) } : 0
     }
 }
 

@@ -119,7 +119,6 @@ struct NodeStack {
         _ requests: RequestMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) throws -> GRPCListener {
         let connections = authenticator.connections
-        let rules = GRPCRules { gate.topicName($0) }
         let operations = GRPCOperations(requests)
         let descriptors = try DescriptorIndex()
         return GRPCListener(
@@ -134,6 +133,7 @@ struct NodeStack {
                 ReflectionGRPCService(files: descriptors),
             ],
             layer: layer, operations: operations, connections: requests.grpc, diagnostics: inbox.diagnostics,
-            logger: logger, access: AccessInterceptor(authenticator: authenticator, rules: rules))
+            logger: logger,
+            access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { gate.topicName($0) }))
     }
 }

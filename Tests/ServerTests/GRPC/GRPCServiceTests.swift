@@ -29,7 +29,7 @@ func bindGRPC(
     let (transport, server) = try await GRPCListener(
         address: ListenAddress(parsing: "127.0.0.1:0"), services: services, layer: store.layer, operations: operations,
         connections: ConnectionMetrics(), diagnostics: Diagnostics(), logger: Logger(label: "test"),
-        access: AccessInterceptor(authenticator: authenticator, rules: GRPCRules())
+        access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { _ in nil })
     ).bind()
     return (transport.port, server)
 }
