@@ -11,7 +11,7 @@ import Synchronization
 
 extension Caller {
     /// The caller of the gRPC call that this task serves. Services filter their lists by it.
-    @TaskLocal static var ofCall = Caller.unchecked
+    @TaskLocal static var ofCall = Caller.stranger
 }
 
 /// Stands in front of every service but `Peer`.

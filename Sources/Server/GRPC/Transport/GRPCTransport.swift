@@ -17,6 +17,8 @@ final class GRPCTransport: ServerTransport {
 
     private let listener: any Channel
     private let open: OpenConnections
+    /// Whom a call is from until ``AccessInterceptor`` knows better.
+    private let firstCaller: Caller
     /// Bounded by the connections' open streams, and by the rate at which a client may reset streams.
     private let calls: (stream: AsyncStream<ServiceCall>, continuation: AsyncStream<ServiceCall>.Continuation)
     private let methods = Mutex<[String: MethodDescriptor]>([:])
@@ -58,6 +60,7 @@ final class GRPCTransport: ServerTransport {
             throw address.unusable(by: "gRPC", because: error, option: "--address")
         }
         self.open = open
+        firstCaller = keys.authenticator.isActive ? .stranger : .unchecked
         self.calls = calls
     }
 
@@ -75,7 +78,7 @@ final class GRPCTransport: ServerTransport {
                 for await call in calls.stream {
                     let method = methods[call.path] ?? Self.unknownMethod
                     group.addTask(executorPreference: GRPCServerSettings.executor) {
-                        await call.run(method, streamHandler)
+                        await Caller.$ofCall.withValue(self.firstCaller) { await call.run(method, streamHandler) }
                     }
                 }
             }
