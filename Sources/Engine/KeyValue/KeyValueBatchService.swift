@@ -1,5 +1,6 @@
 // The key-value store as the server's request layer sees it: many requests cross each border between threads as one
-// value. Completions run on an engine thread or inside the call, and must not block.
+// value. Completions run on any thread or inside the call, and must not block. Proposing and confirming may run the
+// host's turn, so the caller must hold no lock.
 package import Cluster
 
 /// The replicated key-value store, for a caller that collects requests into batches.

@@ -53,7 +53,8 @@ public final class ReplicatedKeyValue: KeyValueService {
             if case .failure(let error) = confirmation { return completion(.failure(error)) }
             if !blocking.offer({ completion(store.read(key)) }) { completion(.failure(.tooManyReads)) }
         }
-        if confirmAtOnce(consistency) { read(.success(())) } else { confirm(consistency, reads: 1, completion: read) }
+        if confirmAtOnce(consistency) { return read(.success(())) }
+        if let event = confirmation(consistency, reads: 1, completion: read) { inbox.post(event) }
     }
 
     private static let outOfService = RequestError.unavailable(
@@ -74,7 +75,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void
     ) {
-        inbox.post(runs.indices.map { place in runs[place].proposal { completion(place, $0) } }, to: .keyValue)
+        inbox.deliver(runs.indices.map { place in .propose(.keyValue, runs[place].proposal { completion(place, $0) }) })
     }
 
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
@@ -89,16 +90,26 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         guard store != nil else { return completion(.failure(Self.outOfService)) }
+        if let event = confirmation(consistency, reads: reads, completion: completion) { inbox.deliver([event]) }
+    }
+
+    /// The event that asks the host; nil if `completion` was called, because there is nothing to ask.
+    private func confirmation(
+        _ consistency: ReadConsistency, reads: Int,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) -> HostEvent? {
         let mode: ReadRequest.Mode
         switch consistency {
-        case .stale: return completion(.success(()))
+        case .stale:
+            completion(.success(()))
+            return nil
         case .linearizable: mode = .confirmed
         case .lease: mode = .lease
         case .bounded(let milliseconds): mode = .heard(within: UInt64(milliseconds) * 1_000_000)
         }
         var request = ReadRequest(mode, completion: completion)
         request.count = UInt64(reads)
-        inbox.post(.read(.keyValue, request))
+        return .read(.keyValue, request)
     }
 
     package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {

@@ -43,7 +43,7 @@ package final class NodeRuntime: Sendable {
         name: "strata-snapshot", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let chunkThreads = BlockingPool(
         name: "strata-chunk", threads: SnapshotTask.independentMax, niceness: WorkerThread.bulkNiceness)
-    private let wakeup: Wakeup
+    private let runner: HostRunner
     private let storage: [StorageThread]
     private let stopping = Atomic<Bool>(false)
     private let maintenance = MaintenanceWatch()
@@ -52,9 +52,11 @@ package final class NodeRuntime: Sendable {
     private let metrics: NodeMetrics
 
     package init(logger: Logger, metrics: NodeMetrics, fileSystem: any FileSystem) {
-        let wakeup = Wakeup()
-        let inbox = HostInbox(diagnostics: DiagnosticsLog(logger: logger).diagnostics) { wakeup.wake() }
-        self.wakeup = wakeup
+        let runner = HostRunner()
+        let inbox = HostInbox(
+            diagnostics: DiagnosticsLog(logger: logger).diagnostics, wake: { runner.wake() },
+            takeTurn: { runner.takeTurn() })
+        self.runner = runner
         self.inbox = inbox
         self.logger = logger
         self.metrics = metrics
@@ -89,7 +91,7 @@ package final class NodeRuntime: Sendable {
 
     /// Opens a node on its own thread and runs it there until ``stop()``.
     ///
-    /// The callbacks run on the host's thread:
+    /// The callbacks run in a turn of the host:
     /// - `declared`: whenever the desired membership changes.
     /// - `departed`: once, when this node was removed and has handed everything over.
     /// - `failed`: once, when the node's storage has failed.
@@ -142,7 +144,7 @@ package final class NodeRuntime: Sendable {
     /// Tells the runtime's threads to stop, and waits a limited time for them.
     package func stop() {
         stopping.store(true, ordering: .sequentiallyConsistent)
-        wakeup.wake()
+        runner.stop()
         stateHash.withLock { $0 }?.stop()
         for thread in threads.withLock({ $0 }) where !thread.join(seconds: 5) {
             logger.warning("a thread of the node did not end in time")
@@ -153,9 +155,9 @@ package final class NodeRuntime: Sendable {
         for pool in [applying, fetching, opening, hashing, blocking] { pool.stop() }
     }
 
-    private func run(_ node: Node, status: NodeStatusReader, failed: @Sendable (String) -> Void) {
+    private func run(_ node: Node, status: NodeStatusReader, failed: @escaping @Sendable (String) -> Void) {
         var reported = false
-        while !stopping.load(ordering: .relaxed) {
+        func turn() -> UInt64 {
             let start = MonotonicClock.now()
             let due = node.host.poll(now: MonotonicClock.now())
             if let failure = node.host.failure, !reported {
@@ -163,10 +165,10 @@ package final class NodeRuntime: Sendable {
                 status.fail(failure)
                 failed(failure)
             }
-            let now = MonotonicClock.now()
-            metrics.turn(nanoseconds: now - start)
-            if due > now, inbox.prepareToSleep() { wakeup.sleep(nanoseconds: due - now) }
+            metrics.turn(nanoseconds: MonotonicClock.now() - start)
+            return due
         }
+        runner.run(HostRunner.Host(turn: turn, prepareToSleep: inbox.prepareToSleep))
         // The log writers seal the logs before they stop, so that later damage can't look like an interrupted write.
         node.host.sealLogs()
         node.host.close()
@@ -261,7 +263,7 @@ private final class RuntimeEnvironment: HostEnvironment {
 
     func submit(_ task: ApplyTask) {
         let inbox = inbox
-        applying.run { inbox.post(.applied(task.perform()), lane: .control) }
+        applying.run { inbox.deliver([.applied(task.perform())], lane: .control) }
     }
 
     func submit(_ task: SnapshotTask) {

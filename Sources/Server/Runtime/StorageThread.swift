@@ -77,7 +77,7 @@ final class StorageThread: @unchecked Sendable {
         }
     }
 
-    /// Performs and times one write, sends its acknowledgements to peers, and posts the receipts to the host.
+    /// Performs and times one write, sends its acknowledgements to peers, and brings the receipts to the host.
     private func time(_ runs: [StorageTurn.Run], _ write: () -> [StorageReceipt]) {
         let start = MonotonicClock.now()
         // Replacing a store may take long, and must not count as a stuck disk.
@@ -95,7 +95,7 @@ final class StorageThread: @unchecked Sendable {
                 transport.send(batch, lane: .control, to: peer)
             }
         }
-        for receipt in receipts { inbox.post(.stored(receipt), lane: .control) }
+        inbox.deliver(receipts.map { .stored($0) }, lane: .control)
     }
 
     private func next() -> [StorageRequest]? {

@@ -137,46 +137,61 @@ public final class HostInbox: Sendable {
     public let diagnostics: Diagnostics
     private let content = Mutex(Content())
     private let wake: @Sendable () -> Void
+    private let takeTurn: @Sendable () -> Void
 
     /// Creates an empty inbox.
     /// - Parameters:
     ///   - diagnostics: receives the node's diagnostics.
     ///   - wake: wakes the host's thread; called from any thread, at most once between two turns.
-    public init(diagnostics: Diagnostics = Diagnostics(), wake: @escaping @Sendable () -> Void) {
+    public convenience init(diagnostics: Diagnostics = Diagnostics(), wake: @escaping @Sendable () -> Void) {
+        self.init(diagnostics: diagnostics, wake: wake, takeTurn: wake)
+    }
+
+    /// - Parameter takeTurn: called in place of `wake` on a thread that may run the host's turn.
+    package init(
+        diagnostics: Diagnostics, wake: @escaping @Sendable () -> Void, takeTurn: @escaping @Sendable () -> Void
+    ) {
         self.diagnostics = diagnostics
         self.wake = wake
+        self.takeTurn = takeTurn
     }
 
     /// Queues an event. Proposals, reads and requests fail at once if the host is closed; proposals also fail if too
     /// many are waiting.
     public func post(_ event: HostEvent, lane: PeerLane = .bulk) {
-        var event = event
-        if case .propose(let group, let proposal) = event {
-            guard let admitted = proposal.admitted(by: counters) else {
-                return event.refuse(Self.tooManyWrites)
-            }
-            event = .propose(group, admitted)
-        }
-        enqueue(CollectionOfOne(event), lane: lane)
+        if let event = admit(event) { enqueue(CollectionOfOne(event), lane: lane, rouse: wake) }
     }
 
     /// Queues proposals of one group together, so that one turn, within its byte limit, can join them in one entry.
     public func post(_ proposals: [Proposal], to group: GroupID) {
-        var events: [HostEvent] = []
-        events.reserveCapacity(proposals.count)
-        for proposal in proposals {
-            if let admitted = proposal.admitted(by: counters) {
-                events.append(.propose(group, admitted))
-            } else {
-                proposal.answer(.failure(Self.tooManyWrites))
-            }
-        }
-        enqueue(events, lane: .bulk)
+        enqueue(proposals.compactMap { admit(.propose(group, $0)) }, lane: .bulk, rouse: wake)
+    }
+
+    /// Queues events, and runs the turn on this thread if the host is idle.
+    ///
+    /// Any completion may run inside the call. So the caller must hold no lock, and must not run at low priority.
+    package func deliver(_ events: [HostEvent], lane: PeerLane = .bulk) {
+        enqueue(events.compactMap(admit), lane: lane, rouse: takeTurn)
+    }
+
+    /// Lets an idle host sleep on while the caller posts several events.
+    /// - Returns: true if the caller must call ``releaseTurn()`` soon; false if a turn is coming anyway.
+    package func holdTurn() -> Bool { content.withLock { !exchange(&$0.awake, with: true) } }
+
+    /// Runs the turn that was held, under the rules of ``deliver(_:lane:)``.
+    package func releaseTurn() { takeTurn() }
+
+    /// Charges a proposal to the budget, or refuses it.
+    private func admit(_ event: HostEvent) -> HostEvent? {
+        guard case .propose(let group, let proposal) = event else { return event }
+        if let admitted = proposal.admitted(by: counters) { return .propose(group, admitted) }
+        event.refuse(Self.tooManyWrites)
+        return nil
     }
 
     private static let tooManyWrites = RequestError.unavailable("too many writes are waiting on this node; slow down")
 
-    private func enqueue(_ events: some Collection<HostEvent> & Sendable, lane: PeerLane) {
+    private func enqueue(_ events: some Collection<HostEvent> & Sendable, lane: PeerLane, rouse: () -> Void) {
         let mustWake: Bool? = content.withLock { content in
             if content.closed { return nil }
             if lane == .control {
@@ -191,7 +206,7 @@ public final class HostInbox: Sendable {
             return true
         }
         switch mustWake {
-        case true?: wake()
+        case true?: rouse()
         case false?: break
         case nil: for event in events { event.refuse(.unavailable("the node is shutting down")) }
         }

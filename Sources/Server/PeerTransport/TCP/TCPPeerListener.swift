@@ -111,6 +111,7 @@ final class PeerFrameReceiver: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         if isClosed { return }
         var bytes = unwrapInboundIn(data)
+        var events: [HostEvent] = []
         do {
             if connection == nil, case .stranger(let why) = directory.trust(in: accepted) {
                 throw Refusal(description: why)
@@ -126,9 +127,11 @@ final class PeerFrameReceiver: ChannelInboundHandler {
                     continue
                 }
                 connection.note()
-                inbox.post(.received(from: connection.peer, messages: frame), lane: connection.lane)
+                events.append(.received(from: connection.peer, messages: frame))
             }
+            deliver(events)
         } catch {
+            deliver(events)
             // Framing errors name different lengths; rate-limit them as one reason.
             let kind = (error as? Refusal)?.description ?? "framing"
             if refused.isWorthALine("\(accepted?.host ?? "?") \(kind)", kind, now: MonotonicClock.now()) {
@@ -139,6 +142,10 @@ final class PeerFrameReceiver: ChannelInboundHandler {
             isClosed = true
             context.channel.closeAtOnce()
         }
+    }
+
+    private func deliver(_ events: [HostEvent]) {
+        if let connection, !events.isEmpty { inbox.deliver(events, lane: connection.lane) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {

@@ -1,0 +1,85 @@
+// Decides which thread runs the host's next turn. Waking a thread costs more than a short turn, so a thread that brings
+// an event to an idle host may take the turn itself. The host's own thread keeps the timers, and takes over whatever is
+// left. Turns never overlap. See Docs/Decisions/0017-turns-on-the-thread-that-brings-the-work.md.
+import Base
+import Synchronization
+
+final class HostRunner: Sendable {
+    /// What a runner does with its host. The calls never overlap.
+    struct Host {
+        /// Runs one turn, and returns when the next is due.
+        var turn: () -> UInt64
+        /// See `HostInbox.prepareToSleep()`.
+        var prepareToSleep: () -> Bool
+    }
+
+    /// The most turns in a row on another thread, which has work of its own.
+    static let guestTurnsMax: Int = 2
+    /// Nanoseconds by which a timer may be late. Under load most timers are overtaken by an event, and waking the
+    /// host's thread for each would cost what the guests save.
+    static let timerSlack: UInt64 = 1_000_000
+
+    // Unchecked: the host is reached only under the lock.
+    private struct State: @unchecked Sendable {
+        /// Nil before the host runs, and after.
+        var host: Host?
+        /// When the host's thread wakes by itself.
+        var alarm: UInt64 = 0
+        /// A guest has left a short timer since the host's thread last ran.
+        var hasShortTimers: Bool = false
+    }
+
+    private let state: Mutex<State> = Mutex(State())
+    /// Keeps a guest from locking twice, should a turn call back.
+    private let hasGuest: Atomic<Bool> = Atomic(false)
+    private let isStopping: Atomic<Bool> = Atomic(false)
+    private let wakeup: Wakeup = Wakeup()
+
+    /// Makes the host's thread take a turn.
+    func wake() { wakeup.wake() }
+
+    /// Takes the turn on this thread, or wakes the host's thread. It never waits.
+    func takeTurn() {
+        guard !hasGuest.exchange(true, ordering: .acquiring) else { return wake() }
+        let isDone: Bool? = state.withLockIfAvailable { Self.visit(&$0) }
+        hasGuest.store(false, ordering: .releasing)
+        if isDone != true { wake() }
+    }
+
+    /// - Returns: false if the host's thread is needed before its alarm.
+    private static func visit(_ state: inout State) -> Bool {
+        guard let host: Host = state.host else { return false }
+        for _ in 0..<guestTurnsMax {
+            let due: UInt64 = host.turn()
+            let now: UInt64 = MonotonicClock.now()
+            guard due > now, host.prepareToSleep() else { continue }
+            if due - now < timerSlack { state.hasShortTimers = true }
+            return state.alarm <= due + timerSlack
+        }
+        return false
+    }
+
+    /// Serves as the host's thread until ``stop()``. No turn runs after it has returned.
+    func run(_ host: Host) {
+        let start: State = State(host: host)
+        state.withLock { $0 = start }
+        while !isStopping.load(ordering: .relaxed) {
+            let pause: UInt64 = state.withLock { state in
+                guard let host: Host = state.host else { return 0 }
+                let due: UInt64 = host.turn()
+                let now: UInt64 = MonotonicClock.now()
+                state.alarm = now
+                guard due > now, host.prepareToSleep() else { return 0 }
+                state.alarm = exchange(&state.hasShortTimers, with: false) ? min(due, now + Self.timerSlack) : due
+                return state.alarm - now
+            }
+            if pause > 0 { wakeup.sleep(nanoseconds: pause) }
+        }
+        state.withLock { $0.host = nil }
+    }
+
+    func stop() {
+        isStopping.store(true, ordering: .sequentiallyConsistent)
+        wake()
+    }
+}
