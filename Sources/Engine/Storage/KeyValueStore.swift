@@ -102,6 +102,9 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// Call it from a background thread or the simulator until it returns false.
     func performMaintenance() throws(StorageError) -> Bool
 
+    /// How much time maintenance has: from 0 if writers depend on it now, to 1 if it is far from throttling them.
+    var maintenanceSlack: Double { get }
+
     /// Postpones or resumes compaction, to leave the disk to more urgent I/O.
     ///
     /// Compaction still runs if postponing it would throttle writers. Any thread may call this; it returns at once.
@@ -122,6 +125,9 @@ public protocol KeyValueStore: AnyObject, Sendable {
 }
 
 extension KeyValueStore {
+    /// By default, maintenance can't wait.
+    public var maintenanceSlack: Double { 0 }
+
     /// By default, every read needs the disk.
     public func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         false

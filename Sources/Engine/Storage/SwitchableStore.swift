@@ -65,6 +65,8 @@ public final class SwitchableStore: KeyValueStore {
     public var lastSequence: UInt64 { current.lastSequence }
     /// Whether writers should wait for maintenance to catch up.
     public var needsBackpressure: Bool { current.needsBackpressure }
+    /// How much time the current store's maintenance has.
+    public var maintenanceSlack: Double { current.maintenanceSlack }
     /// The current store's memory use.
     public var memory: StoreMemory { current.memory }
     /// The current store's file, compaction and cache statistics.

@@ -24,6 +24,8 @@ package final class NodeRuntime: Sendable {
     /// The intervals of the store's maintenance, in nanoseconds: while entries are being applied, and while idle.
     static let maintenanceInterval: UInt64 = 10_000_000
     static let idleMaintenanceInterval: UInt64 = 50_000_000
+    /// Clients' threads run first, but maintenance still gets a quarter of a processor that one of them wants.
+    static let maintenanceNiceness: Int32 = 5
     /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
 
@@ -196,12 +198,12 @@ package final class NodeRuntime: Sendable {
         guard let store = node.store else { return }
         let (inbox, maintenance) = (inbox, maintenance)
         maintenance.begin { store.needsBackpressure }
-        let thread = WorkerThread(name: "strata-flush") { [self] in
+        let thread = WorkerThread(name: "strata-flush", niceness: Self.maintenanceNiceness) { [self] in
             let pause = Wakeup()
             var applied = store.applied.index
             while !stopping.load(ordering: .relaxed) {
                 do throws(StorageError) {
-                    while try store.performMaintenance(), !stopping.load(ordering: .relaxed) { maintenance.progress() }
+                    while !stopping.load(ordering: .relaxed), try stepAndRest(store, pause) {}
                     maintenance.progress()
                 } catch {
                     // Nobody waits for a store that is out of service.
@@ -224,6 +226,22 @@ package final class NodeRuntime: Sendable {
             }
         }
         threads.withLock { $0.append(thread) }
+    }
+}
+
+extension NodeRuntime {
+    /// Runs one step of maintenance, and then leaves the machine to the log. False if there was nothing to do.
+    private func stepAndRest(_ store: any KeyValueStore, _ pause: Wakeup) throws(StorageError) -> Bool {
+        let (begun, applied): (UInt64, UInt64) = (MonotonicClock.now(), store.applied.index)
+        guard try store.performMaintenance() else { return false }
+        maintenance.progress()
+        var rest: MaintenanceRest = MaintenanceRest(afterStepFrom: begun, to: MonotonicClock.now(), applied: applied)
+        while let nanoseconds: UInt64 = rest.next(
+            now: MonotonicClock.now(), slack: store.maintenanceSlack, applied: store.applied.index)
+        {
+            pause.sleep(nanoseconds: nanoseconds)
+        }
+        return true
     }
 }
 

@@ -98,6 +98,7 @@ package struct NodeService: Service {
             options.storage.lsm.memtableHashIndex = true
             options.storage.lsm.compression = configuration.compression
             configuration.limitMemory(of: &options.storage.lsm)
+            options.storage.lsm.yieldToTheLog()
             options.storage.hashLog.seed = UInt64.random(in: .min ... .max)
             options.storage.hashLog.allocator = runtimeOptions.allocator
             if cluster.hasRemoved(directory.member) { return removal(from: cluster.id) }

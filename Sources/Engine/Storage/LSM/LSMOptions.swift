@@ -39,12 +39,24 @@ public struct LSMOptions: Sendable, Hashable {
     ///
     /// Give each production store a different seed, so that a block of another store fails the checksum.
     public var seed: UInt64 = 0x5354_5241_5441
+    /// A table is synced whenever this many bytes were written, so that a log's sync on the same disk never waits for a
+    /// whole table. With nil it is synced once, at its end.
+    package var tableSyncBytes: UInt64?
 
     /// The smallest allowed `memtableBytes`.
     public static let memtableBytesMin = 16 << 10
 
     /// Creates the default options.
     public init() {}
+
+    /// Adapts a store to a disk that it shares with a log, and to replicas that get the same writes.
+    ///
+    /// Memtables of equal size would be flushed and compacted on all replicas at the same moment. So ``seed`` shrinks
+    /// them by up to an eighth.
+    package mutating func yieldToTheLog() {
+        tableSyncBytes = 2 << 20
+        memtableBytes -= Int(seed % UInt64(memtableBytes / 8 + 1))
+    }
 
     /// The block cache's capacity: the budget minus full memtables and the `pinned` bytes of filters and of table and
     /// memtable indexes.

@@ -52,6 +52,18 @@ extension LSMStore {
         return LevelTargets(version, options: options).debt(of: version)
     }
 
+    /// 0 while a memtable waits for its flush. Otherwise it falls from 1 to 0 as level 0 grows to twice
+    /// ``LSMOptions/level0Trigger``, or the debt to where writers are throttled.
+    public var maintenanceSlack: Double {
+        guard sealedCount.load(ordering: .relaxed) == 0, delayPerByte.load(ordering: .relaxed) == 0 else { return 0 }
+        let byFiles = 2 - Double(level0Count.load(ordering: .relaxed)) / Double(max(1, options.level0Trigger))
+        let byDebt = 2 - 2 * Double(compactionDebtBytes) / softDebtBytes
+        return max(0, min(1, byFiles, byDebt))
+    }
+
+    /// The debt above which writers are throttled.
+    private var softDebtBytes: Double { Double(options.levelBaseBytes) * 4 }
+
     /// The number of fractional bits in `delayPerByte`.
     private static var delayFraction: UInt64 { 10 }
 
@@ -65,7 +77,7 @@ extension LSMStore {
         let memtableIndexes = indexes.reduce(memtableIndexBytes.load(ordering: .relaxed), +)
         cache.setCapacity(options.cacheBytes(pinned: version.pinnedBytes + memtableIndexes))
         let debt = Double(LevelTargets(version, options: options).debt(of: version))
-        let soft = Double(options.levelBaseBytes) * 4
+        let soft = softDebtBytes
         let byFiles = Double(tables - options.level0Slow) / Double(max(1, options.level0Stop - options.level0Slow))
         let pressure = min(1, max(byFiles, (debt - soft) / (soft * 4)))
         // From 128 MB/s when pressure begins down to 2 MB/s: 8 ns a byte, times 64 at full pressure.

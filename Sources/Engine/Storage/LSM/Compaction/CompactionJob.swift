@@ -138,7 +138,7 @@ struct TableSpace: Sendable {
             file: file, identity: TableIdentity(store: store, number: number),
             options: TableOptions(
                 blockBytes: options.blockBytes, bloomBitsPerKey: options.bloomBitsPerKey,
-                compression: options.compression, indexBytes: options.indexBytes))
+                compression: options.compression, indexBytes: options.indexBytes, syncBytes: options.tableSyncBytes))
     }
 }
 

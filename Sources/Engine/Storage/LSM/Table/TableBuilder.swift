@@ -13,6 +13,8 @@ struct TableOptions: Hashable, Sendable {
     var compression = BlockCompression.none
     /// An index that would be larger is cut into parts of ``blockBytes`` with an index of their own.
     var indexBytes = 128 << 10
+    /// See `LSMOptions.tableSyncBytes`.
+    var syncBytes: UInt64?
 }
 
 struct TableBuilder: ~Copyable {
@@ -28,6 +30,7 @@ struct TableBuilder: ~Copyable {
     private var finished: [UInt8] = []
     /// Where `pending` goes in the file.
     private var position: UInt64 = 0
+    private var syncedPosition: UInt64 = 0
     private var fileChecksum: UInt32 = 0
     /// A finished block whose separator waits for the next key.
     private var waiting: BlockHandle?
@@ -159,7 +162,12 @@ struct TableBuilder: ~Copyable {
         }
         pending.append(contentsOf: bytes)
         pending.append(contentsOf: trailer)
-        if pending.count >= Self.writeBytes { try writePending() }
+        guard pending.count >= Self.writeBytes else { return handle }
+        try writePending()
+        if let syncBytes = options.syncBytes, position - syncedPosition >= syncBytes {
+            try disk { () throws(FileIOError) in try file.sync() }
+            syncedPosition = position
+        }
         return handle
     }
 
