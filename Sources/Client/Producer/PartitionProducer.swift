@@ -43,8 +43,8 @@ public final class PartitionProducer: Sendable {
         var isFinished = false
         /// The current stream gets no more batches: it leads to the wrong server, or is being closed.
         var isStreamEnding = false
-        /// The stream's writer, while it waits for batches. An empty array ends the stream.
-        var feeder: CheckedContinuation<[Item], Never>?
+        /// The stream's writer, while it waits for batches.
+        var feeder: CheckedContinuation<Void, Never>?
         var senders: [CheckedContinuation<Void, Never>] = []
         /// The number of senders that were given room and have not submitted their batch yet.
         var reserved = 0
@@ -151,20 +151,16 @@ public final class PartitionProducer: Sendable {
     /// - Parameter isReserved: the batch uses the room that `roomForOne()` reserved.
     /// - Returns: false when the producer takes no more.
     private func submit(_ item: Item, isReserved: Bool) -> Bool {
-        let (isTaken, feeder, item) = state.withLock { state -> (Bool, CheckedContinuation<[Item], Never>?, Item) in
+        let (isTaken, feeder) = state.withLock { state -> (Bool, CheckedContinuation<Void, Never>?) in
             var item = item
-            if state.isFinished { return (false, nil, item) }
+            if state.isFinished { return (false, nil) }
             if isReserved { state.reserved -= 1 }
             item.number = state.nextNumber
             state.nextNumber += 1
-            guard let feeder = state.feeder else {
-                state.queue.append(item)
-                return (true, nil, item)
-            }
-            state.feeder = nil
-            return (true, feeder, state.begin(item, answerBy: attemptEnd))
+            state.queue.append(item)
+            return (true, state.feeder.take())
         }
-        feeder?.resume(returning: [item])
+        feeder?.resume()
         return isTaken
     }
 
@@ -178,7 +174,7 @@ public final class PartitionProducer: Sendable {
             }
             return (state.feeder, state.senders)
         }
-        feeder?.resume(returning: [])
+        feeder?.resume()
         for sender in senders { sender.resume() }
     }
 
@@ -344,16 +340,27 @@ extension PartitionProducer {
 
     /// Waits for the next batches to send. Returns none when the stream must end.
     private func next() async -> [Item] {
+        while true {
+            let items = state.withLock { state -> [Item]? in
+                if state.isStreamEnding || Task.isCancelled { return [] }
+                if !state.queue.isEmpty { return state.beginNext(answerBy: attemptEnd) }
+                return state.isFinished ? [] : nil
+            }
+            if let items { return items }
+            await waitForBatches()
+        }
+    }
+
+    /// The batches are taken only after the wait, so that those which come while this task wakes share its write.
+    private func waitForBatches() async {
         await withTaskCancellationHandler {
-            await withCheckedContinuation { (continuation: CheckedContinuation<[Item], Never>) in
-                let items = state.withLock { state -> [Item]? in
-                    if state.isStreamEnding || Task.isCancelled { return [] }
-                    if !state.queue.isEmpty { return state.beginNext(answerBy: attemptEnd) }
-                    if state.isFinished { return [] }
+            await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+                let goesOn = state.withLock { state in
+                    if state.isStreamEnding || state.isFinished || !state.queue.isEmpty { return true }
                     state.feeder = continuation
-                    return nil
+                    return false
                 }
-                if let items { continuation.resume(returning: items) }
+                if goesOn { continuation.resume() }
             }
         } onCancel: {
             endStream()
@@ -367,7 +374,7 @@ extension PartitionProducer {
             defer { state.feeder = nil }
             return state.feeder
         }
-        feeder?.resume(returning: [])
+        feeder?.resume()
     }
 
     private func answer(_ message: Strata_V1_ProduceResponse) {

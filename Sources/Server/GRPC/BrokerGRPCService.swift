@@ -1,9 +1,8 @@
 // The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
 // leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
 import AccessControl
-import Base
 package import Broker
-import Cluster
+package import Cluster
 import Foundation
 package import FrontEndKit
 import GRPCCore
@@ -15,14 +14,16 @@ package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
     let broker: any BrokerService
     let pending: PendingRequests
     let operations: GRPCOperations
+    private let batches: ProduceRequests
 
     package init(
-        broker: any BrokerService, pending: PendingRequests = .shared,
+        broker: any BrokerService, inbox: HostInbox? = nil, pending: PendingRequests = .shared,
         operations: GRPCOperations = GRPCOperations()
     ) {
         self.operations = operations
         self.broker = broker
         self.pending = pending
+        batches = ProduceRequests(broker: broker, inbox: inbox, pending: pending, metrics: operations.produce)
     }
 
     func createTopic(
@@ -127,30 +128,13 @@ package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
             let error = RequestError.invalid(.unsupported, "acks \(number) is not known; use NONE, LEADER or QUORUM")
             return respond(.init(id, .failure(error)))
         }
-        let milliseconds =
-            request.timeoutMs == 0 ? PendingRequests.defaultMilliseconds : Int64(request.timeoutMs)
-        let (begun, operation, bytes) = (MonotonicClock.now(), operations.produce, batch.count)
-        let span = operation.startSpan()
-        span?.name(topic: request.topic, partition: request.partition)
-        let waiting = pending.begin(.write, within: milliseconds) { (result: Result<ProduceReceipt, RequestError>) in
-            let outcome = RequestOutcome(result)
-            operation.record(since: begun, outcome)
-            span?.end(outcome)
-            operation.count(received: bytes, sent: 0)
+        batches.submit(
+            batch, to: request.topic, request.partition, acks: acks,
+            milliseconds: request.timeoutMs == 0 ? nil : request.timeoutMs
+        ) { result, name in
             var response = Strata_V1_ProduceResponse(id, result)
-            if let name = operation.nameFailure(outcome, why: response.errorMessage) {
-                response.errorMessage += " (request \(name))"
-            }
+            if let name { response.errorMessage += " (request \(name))" }
             respond(response)
-        }
-        guard let waiting else { return }
-        // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
-        let patience = min(milliseconds - milliseconds / 4, Int64(BrokerLimits.readyWaitMilliseconds))
-        broker.produce(
-            topic: request.topic, partition: request.partition, batch: batch, acks: acks,
-            waitMilliseconds: UInt32(patience)
-        ) {
-            waiting.resolve($0)
         }
     }
 

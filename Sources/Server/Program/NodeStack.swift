@@ -125,7 +125,7 @@ struct NodeStack {
             address: configuration.address,
             services: [
                 PeerService(directory: gate.directory, inbox: inbox, connections: connections, logger: logger),
-                BrokerGRPCService(broker: gate, operations: operations),
+                BrokerGRPCService(broker: gate, inbox: inbox, operations: operations),
                 AdminGRPCService(topics: gate, cluster: gate, node: { gate.details(of: configuration) }),
                 GroupsGRPCService(groups: gate, operations: operations),
                 BackupGRPCService(backups: gate),
