@@ -72,6 +72,7 @@ extension GRPCConnection {
             TimeAmount.seconds(Int64(ConnectionControl.tickSeconds)), NIOLoopBound(self, eventLoop: context.eventLoop)
         )
         timer = context.eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in bound.value.tick() }
+        if context.channel.isActive { channelActive(context: context) }
     }
 
     func channelActive(context: ChannelHandlerContext) {

@@ -1,6 +1,8 @@
 // The transport under grpc-swift's server: listens, builds each connection's pipeline, and runs the services' calls.
 //
 //   socket - the gate's handlers - ConnectionMeter - WriteCoalescer - NIOHTTP2Handler - GRPCConnection
+//
+// ``FirstByte`` stands in the place of the last three until the client has sent something.
 import Cluster
 import FrontEndKit
 import GRPCCore
@@ -46,11 +48,14 @@ final class GRPCTransport: ServerTransport {
                 channel.eventLoop.makeCompletedFuture {
                     try ConnectionMeter.install(on: channel, metrics)
                     let accepted = try gate.accept(channel, on: .grpc)
-                    let connection = GRPCConnection(accepted, gate: gate, keys: keys, on: channel.eventLoop) {
-                        calls.continuation.yield($0)
+                    let firstByte = FirstByte { _, pipeline in
+                        let connection = GRPCConnection(accepted, gate: gate, keys: keys, on: channel.eventLoop) {
+                            calls.continuation.yield($0)
+                        }
+                        let http2 = NIOHTTP2Handler(mode: .server, initialSettings: GRPCServerSettings.http2)
+                        try pipeline.addHandlers(WriteCoalescer(), http2, connection)
                     }
-                    let http2 = NIOHTTP2Handler(mode: .server, initialSettings: GRPCServerSettings.http2)
-                    try channel.pipeline.syncOperations.addHandlers(WriteCoalescer(), http2, connection)
+                    try channel.pipeline.syncOperations.addHandler(firstByte)
                     open.add(channel)
                 }
             }
