@@ -49,6 +49,9 @@ final class FakeCluster: Sendable {
         var producerIDs: Int64 = 0
         var knowsProducers = true
         var values: [Data: Data] = [:]
+        var knowsPipelines = true
+        /// The number of operations in each pipeline that came, known or not.
+        var pipelines: [Int] = []
         /// Answers of increments, by client and sequence.
         var answers: [[UInt64]: Int64] = [:]
         var sessionsOpened: UInt64 = 0
@@ -208,6 +211,43 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
         }
         try await obey(context)
         return .with { $0.value = value }
+    }
+
+    /// Each operation counts as a call of the script.
+    func pipeline(
+        request: Strata_V1_PipelineRequest, response: RPCWriter<Strata_V1_PipelineResponse>, context: ServerContext
+    ) async throws {
+        let isKnown = cluster.state.withLock { state in
+            state.pipelines.append(request.operations.count)
+            return state.knowsPipelines
+        }
+        guard isKnown else { throw RPCError(code: .unimplemented, message: "no such method") }
+        try await withThrowingTaskGroup(of: Strata_V1_PipelineResult.self) { group in
+            for (position, operation) in request.operations.enumerated() {
+                group.addTask { try await result(of: operation, at: position, context) }
+            }
+            for try await result in group { try await response.write(.with { $0.results = [result] }) }
+        }
+    }
+
+    private func result(
+        of operation: Strata_V1_PipelineOperation, at position: Int, _ context: ServerContext
+    ) async throws -> Strata_V1_PipelineResult {
+        var result = Strata_V1_PipelineResult.with { $0.position = UInt32(position) }
+        do {
+            switch operation.request {
+            case .put(let request): result.put = try await put(request: request, context: context)
+            case .get(let request): result.get = try await get(request: request, context: context)
+            case .delete(let request): result.delete = try await delete(request: request, context: context)
+            case .increment(let request): result.increment = try await increment(request: request, context: context)
+            case nil: break
+            }
+        } catch let error as RPCError {
+            result.failure.status = UInt32(error.code.rawValue)
+            result.failure.message = error.message
+            for (key, value) in error.metadata { result.failure.metadata[key] = value.encoded() }
+        }
+        return result
     }
 
     func openSession(

@@ -100,6 +100,19 @@ public enum Strata_V1_KeyValue: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "Pipeline" metadata.
+        public enum Pipeline: Sendable {
+            /// Request type for "Pipeline".
+            public typealias Input = Strata_V1_PipelineRequest
+            /// Response type for "Pipeline".
+            public typealias Output = Strata_V1_PipelineResponse
+            /// Descriptor for "Pipeline".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "strata.v1.KeyValue"),
+                method: "Pipeline",
+                type: .serverStreaming
+            )
+        }
         /// Descriptors for all methods in the "strata.v1.KeyValue" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             Put.descriptor,
@@ -107,7 +120,8 @@ public enum Strata_V1_KeyValue: Sendable {
             Delete.descriptor,
             Increment.descriptor,
             OpenSession.descriptor,
-            CloseSession.descriptor
+            CloseSession.descriptor,
+            Pipeline.descriptor
         ]
     }
 }
@@ -221,6 +235,25 @@ extension Strata_V1_KeyValue {
             request: GRPCCore.StreamingServerRequest<Strata_V1_CloseSessionRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_CloseSessionResponse>
+
+        /// Handle the "Pipeline" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+        /// > see the writes beside it. Results come as they are ready, in any order.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Strata_V1_PipelineRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Strata_V1_PipelineResponse` messages.
+        func pipeline(
+            request: GRPCCore.StreamingServerRequest<Strata_V1_PipelineRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_PipelineResponse>
     }
 
     /// Service protocol for the "strata.v1.KeyValue" service.
@@ -318,6 +351,25 @@ extension Strata_V1_KeyValue {
             request: GRPCCore.ServerRequest<Strata_V1_CloseSessionRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Strata_V1_CloseSessionResponse>
+
+        /// Handle the "Pipeline" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+        /// > see the writes beside it. Results come as they are ready, in any order.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_PipelineRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Strata_V1_PipelineResponse` messages.
+        func pipeline(
+            request: GRPCCore.ServerRequest<Strata_V1_PipelineRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_PipelineResponse>
     }
 
     /// Simple service protocol for the "strata.v1.KeyValue" service.
@@ -413,6 +465,26 @@ extension Strata_V1_KeyValue {
             request: Strata_V1_CloseSessionRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Strata_V1_CloseSessionResponse
+
+        /// Handle the "Pipeline" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+        /// > see the writes beside it. Results come as they are ready, in any order.
+        ///
+        /// - Parameters:
+        ///   - request: A `Strata_V1_PipelineRequest` message.
+        ///   - response: A response stream of `Strata_V1_PipelineResponse` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        func pipeline(
+            request: Strata_V1_PipelineRequest,
+            response: GRPCCore.RPCWriter<Strata_V1_PipelineResponse>,
+            context: GRPCCore.ServerContext
+        ) async throws
     }
 }
 
@@ -481,6 +553,17 @@ extension Strata_V1_KeyValue.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_CloseSessionResponse>(),
             handler: { request, context in
                 try await self.closeSession(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Strata_V1_KeyValue.Method.Pipeline.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_PipelineRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_PipelineResponse>(),
+            handler: { request, context in
+                try await self.pipeline(
                     request: request,
                     context: context
                 )
@@ -556,6 +639,17 @@ extension Strata_V1_KeyValue.ServiceProtocol {
             context: context
         )
         return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func pipeline(
+        request: GRPCCore.StreamingServerRequest<Strata_V1_PipelineRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_PipelineResponse> {
+        let response = try await self.pipeline(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return response
     }
 }
 
@@ -637,6 +731,23 @@ extension Strata_V1_KeyValue.SimpleServiceProtocol {
                 context: context
             ),
             metadata: [:]
+        )
+    }
+
+    public func pipeline(
+        request: GRPCCore.ServerRequest<Strata_V1_PipelineRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_PipelineResponse> {
+        return GRPCCore.StreamingServerResponse<Strata_V1_PipelineResponse>(
+            metadata: [:],
+            producer: { writer in
+                try await self.pipeline(
+                    request: request.message,
+                    response: writer,
+                    context: context
+                )
+                return [:]
+            }
         )
     }
 }
@@ -766,6 +877,30 @@ extension Strata_V1_KeyValue {
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_CloseSessionResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_CloseSessionResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "Pipeline" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+        /// > see the writes beside it. Results come as they are ready, in any order.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_PipelineRequest` message.
+        ///   - serializer: A serializer for `Strata_V1_PipelineRequest` messages.
+        ///   - deserializer: A deserializer for `Strata_V1_PipelineResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func pipeline<Result>(
+            request: GRPCCore.ClientRequest<Strata_V1_PipelineRequest>,
+            serializer: some GRPCCore.MessageSerializer<Strata_V1_PipelineRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Strata_V1_PipelineResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_PipelineResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -968,6 +1103,39 @@ extension Strata_V1_KeyValue {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "Pipeline" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+        /// > see the writes beside it. Results come as they are ready, in any order.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_PipelineRequest` message.
+        ///   - serializer: A serializer for `Strata_V1_PipelineRequest` messages.
+        ///   - deserializer: A deserializer for `Strata_V1_PipelineResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func pipeline<Result>(
+            request: GRPCCore.ClientRequest<Strata_V1_PipelineRequest>,
+            serializer: some GRPCCore.MessageSerializer<Strata_V1_PipelineRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Strata_V1_PipelineResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_PipelineResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.serverStreaming(
+                request: request,
+                descriptor: Strata_V1_KeyValue.Method.Pipeline.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -1123,6 +1291,34 @@ extension Strata_V1_KeyValue.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_CloseSessionRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_CloseSessionResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Pipeline" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+    /// > see the writes beside it. Results come as they are ready, in any order.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Strata_V1_PipelineRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func pipeline<Result>(
+        request: GRPCCore.ClientRequest<Strata_V1_PipelineRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_PipelineResponse>) async throws -> Result
+    ) async throws -> Result where Result: Sendable {
+        try await self.pipeline(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_PipelineRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_PipelineResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -1304,6 +1500,38 @@ extension Strata_V1_KeyValue.ClientProtocol {
             metadata: metadata
         )
         return try await self.closeSession(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Pipeline" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Many operations for the price of one call. Each succeeds or fails alone: this is no transaction, and a Get need not
+    /// > see the writes beside it. Results come as they are ready, in any order.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func pipeline<Result>(
+        _ message: Strata_V1_PipelineRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Strata_V1_PipelineResponse>) async throws -> Result
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Strata_V1_PipelineRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.pipeline(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -27,7 +27,7 @@ struct KeyMethods: Sendable {
 
 /// A method of `KeyValue`.
 enum KeyMethod: CaseIterable {
-    case get, put, delete, increment, openSession, closeSession
+    case get, put, delete, increment, openSession, closeSession, pipeline
 
     private typealias Methods = Strata_V1_KeyValue.Method
 
@@ -42,43 +42,46 @@ enum KeyMethod: CaseIterable {
         case .increment: Methods.Increment.descriptor
         case .openSession: Methods.OpenSession.descriptor
         case .closeSession: Methods.CloseSession.descriptor
+        case .pipeline: Methods.Pipeline.descriptor
         }
     }
 
-    func metrics(in operations: KeyOperations) -> OperationMetrics {
+    /// Nil for a pipeline, whose operations are counted one by one.
+    func metrics(in operations: KeyOperations) -> OperationMetrics? {
         switch self {
         case .get: operations.get
         case .put: operations.put
         case .delete: operations.delete
         case .increment: operations.increment
         case .openSession, .closeSession: operations.session
+        case .pipeline: nil
         }
     }
 
+    /// What a call asks for.
+    enum Request {
+        case one(KeyOperation)
+        case pipeline([Strata_V1_PipelineOperation])
+    }
+
     /// Decodes a request.
-    func operation(_ bytes: [UInt8]) throws(RPCError) -> KeyOperation {
+    func request(_ bytes: [UInt8]) throws(RPCError) -> Request {
         switch self {
         case .get:
             let request: Methods.Get.Input = try Self.decoded(bytes)
-            return .get(key: Array(request.key), try ReadConsistency(request.consistency))
-        case .put:
-            let request: Methods.Put.Input = try Self.decoded(bytes)
-            let session = request.hasSession ? WriteSequence(request.session) : nil
-            return .write(.put(key: Array(request.key), value: Array(request.value)), session: session)
-        case .delete:
-            let request: Methods.Delete.Input = try Self.decoded(bytes)
-            let session = request.hasSession ? WriteSequence(request.session) : nil
-            return .write(.delete(key: Array(request.key)), session: session)
-        case .increment:
-            let request: Methods.Increment.Input = try Self.decoded(bytes)
-            let session = request.hasSession ? WriteSequence(request.session) : nil
-            return .write(.increment(key: Array(request.key), by: request.hasBy ? request.by : 1), session: session)
+            do throws(RequestError) { return .one(try KeyOperation(request)) } catch { throw error.status }
+        case .put: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
+        case .delete: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Delete.Input))
+        case .increment: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Increment.Input))
         case .openSession:
             let _: Methods.OpenSession.Input = try Self.decoded(bytes)
-            return .openSession
+            return .one(.openSession)
         case .closeSession:
             let request: Methods.CloseSession.Input = try Self.decoded(bytes)
-            return .closeSession(client: request.client)
+            return .one(.closeSession(client: request.client))
+        case .pipeline:
+            try KeyPipeline.checkCount(of: bytes)
+            return .pipeline((try Self.decoded(bytes) as Methods.Pipeline.Input).operations)
         }
     }
 
@@ -88,12 +91,7 @@ enum KeyMethod: CaseIterable {
         case .failed(let error, let id): throw error.status.named(id)
         case .refused(let refusal, let id): throw RPCError(refusal).named(id)
         case .value(nil): return []
-        case .value(let value?):
-            var response = Methods.Get.Output()
-            (response.found, response.value) = (
-                true, value.baseAddress.map { Data(bytes: $0, count: value.count) } ?? Data()
-            )
-            return try Self.encoded(response)
+        case .value(let value): return try Self.encoded(Methods.Get.Output(value))
         case .number(let number):
             switch self {
             case .put: return try Self.encoded(Methods.Put.Output.with { $0.revision = number })
@@ -101,7 +99,7 @@ enum KeyMethod: CaseIterable {
             case .increment:
                 return try Self.encoded(Methods.Increment.Output.with { $0.value = Int64(bitPattern: number) })
             case .openSession: return try Self.encoded(Methods.OpenSession.Output.with { $0.client = number })
-            case .closeSession, .get: return []
+            case .closeSession, .get, .pipeline: return []
             }
         }
     }
@@ -114,7 +112,7 @@ enum KeyMethod: CaseIterable {
         }
     }
 
-    private static func encoded(_ response: some SwiftProtobuf.Message) throws(RPCError) -> [UInt8] {
+    static func encoded(_ response: some SwiftProtobuf.Message) throws(RPCError) -> [UInt8] {
         do {
             return try response.serializedBytes()
         } catch {
@@ -156,32 +154,61 @@ struct KeyCall {
     mutating func drainCredit() -> Int? { caller == nil ? nil : messages.drainCredit(isAwaited: true) }
 
     /// Decodes the request after its last frame.
-    mutating func drainOperation() throws(RPCError) -> KeyOperation {
+    mutating func drainRequest() throws(RPCError) -> KeyMethod.Request {
         guard let message = messages.next() else {
             throw messages.isInMessage ? MessageReader.cutShort : Self.notOneMessage
         }
-        return try method.operation(message)
+        return try method.request(message)
     }
 
     private static let notOneMessage = RPCError(code: .internalError, message: "this method takes exactly one message")
 }
 
 extension RPCError {
-    fileprivate func named(_ id: String?) -> RPCError {
+    func named(_ id: String?) -> RPCError {
         var status = self
         if let id { status.metadata.replaceOrAddString(id, forKey: FailedRequests.header) }
         return status
     }
 }
 
+extension KeyOperation {
+    init(_ request: Strata_V1_GetRequest) throws(RequestError) {
+        self = .get(key: Array(request.key), try ReadConsistency(request.consistency))
+    }
+
+    init(_ request: Strata_V1_PutRequest) {
+        let session = request.hasSession ? WriteSequence(request.session) : nil
+        self = .write(.put(key: Array(request.key), value: Array(request.value)), session: session)
+    }
+
+    init(_ request: Strata_V1_DeleteRequest) {
+        let session = request.hasSession ? WriteSequence(request.session) : nil
+        self = .write(.delete(key: Array(request.key)), session: session)
+    }
+
+    init(_ request: Strata_V1_IncrementRequest) {
+        let session = request.hasSession ? WriteSequence(request.session) : nil
+        self = .write(.increment(key: Array(request.key), by: request.hasBy ? request.by : 1), session: session)
+    }
+}
+
+extension Strata_V1_GetResponse {
+    /// Copies the value.
+    init(_ bytes: UnsafeRawBufferPointer?) {
+        self.init()
+        found = bytes != nil
+        if let bytes, let start = bytes.baseAddress { value = Data(bytes: start, count: bytes.count) }
+    }
+}
+
 extension ReadConsistency {
-    fileprivate init(_ consistency: Strata_V1_Consistency) throws(RPCError) {
+    fileprivate init(_ consistency: Strata_V1_Consistency) throws(RequestError) {
         switch consistency {
         case .linearizable: self = .linearizable
         case .stale: self = .stale
         case .UNRECOGNIZED(let number):
-            throw RPCError(
-                code: .invalidArgument, message: "consistency \(number) is not known; use LINEARIZABLE or STALE")
+            throw .invalid(.corruptBatch, "consistency \(number) is not known; use LINEARIZABLE or STALE")
         }
     }
 }

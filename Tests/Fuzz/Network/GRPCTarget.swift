@@ -36,6 +36,10 @@ private func conversation(_ mutator: inout Mutator) -> [UInt8] {
         case 0..<4:
             newest += 2
             var message: [UInt8] = [0x0a, 3, 97, 98, 99, 0x12, 1, 120]
+            if mutator.chance(1, in: 4) {
+                // A pipeline of puts, gets, deletes and increments.
+                message = (0..<mutator.below(5)).flatMap { [0x0a, 5, UInt8($0 + 1) << 3 | 2, 3, 0x0a, 1, 97] }
+            }
             if mutator.chance(1, in: 3) { mutator.reshape(&message, donor: message) }
             var body = Array(ByteBuffer(message: message).readableBytesView)
             if mutator.chance(1, in: 4) { mutator.reshape(&body, donor: body) }

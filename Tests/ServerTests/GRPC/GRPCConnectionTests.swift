@@ -127,6 +127,49 @@ private final class LargeValues: KeyValueBatchService {
         try wire.finish()
     }
 
+    private func pipeline(_ count: Int, _ request: Strata_V1_PipelineOperation.OneOf_Request) throws -> ByteBuffer {
+        let operations = Array(repeating: Strata_V1_PipelineOperation.with { $0.request = request }, count: count)
+        return ByteBuffer(message: try Strata_V1_PipelineRequest.with { $0.operations = operations }.serializedBytes())
+    }
+
+    @Test func aPipelinesValuesAreReadAsEarlierOnesLeave() throws {
+        let wire = try Wire()
+        try wire.call("KeyValue/Pipeline", on: 1, pipeline(6, .get(.with { $0.key = Data([1]) })))
+        #expect(try wire.sent() == ["1 200", "1 data", "1 data", "1 data", "1 data"])
+        wire.channel.embeddedEventLoop.run()
+        #expect(try wire.sent() == ["1 data", "1 data", "1 status 0"])
+        try wire.finish()
+    }
+
+    @Test func pipelinesAreBounded() throws {
+        let (wire, put) = (try Wire(), Strata_V1_PipelineOperation.OneOf_Request.put(.with { $0.key = Data([1]) }))
+        try wire.call("KeyValue/Pipeline", on: 1, pipeline(0, put))
+        try wire.call("KeyValue/Pipeline", on: 3, pipeline(129, put))
+        #expect(try wire.sent() == ["1 200", "1 status 0", "3 status 3"])
+        let full = try pipeline(128, put)
+        for stream in stride(from: 5, through: 261, by: 2) { try wire.call("KeyValue/Pipeline", on: stream, full) }
+        #expect(try wire.sent() == ["261 status 14"])
+        wire.close(stream: 5)
+        try wire.call("KeyValue/Pipeline", on: 263, full)
+        #expect(try wire.sent().isEmpty)
+        try wire.finish()
+    }
+
+    @Test func theServerSaysNothingBeforeTheFirstByte() throws {
+        var first: [UInt8] = []
+        let (talker, silent) = (EmbeddedChannel(), EmbeddedChannel())
+        for channel in [talker, silent] {
+            try channel.pipeline.syncOperations.addHandler(FirstByte { byte, _ in first.append(byte) })
+            try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        }
+        for text in ["PR", "I"] { try talker.writeInbound(ByteBuffer(string: text)) }
+        #expect(first == [UInt8(ascii: "P")])
+        #expect(try [talker.readInbound(), talker.readInbound()] == ["PR", "I"].map { ByteBuffer(string: $0) })
+        for channel in [talker, silent] { channel.embeddedEventLoop.advanceTime(by: ConnectionLimits.requestTimeMax) }
+        #expect(talker.isActive && !silent.isActive)
+        _ = try talker.finish()
+    }
+
     @Test func aClientsDeadlineEndsAWrite() throws {
         let wire = try Wire()
         try wire.call("KeyValue/Put", on: 1, fields: [("grpc-timeout", "1n")])

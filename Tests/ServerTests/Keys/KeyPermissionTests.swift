@@ -71,6 +71,42 @@ import Testing
         #expect(store.value("b") == [48])
     }
 
+    @Test func eachOperationOfAPipelineGetsItsOwnVerdict() async throws {
+        let (users, store) = (try await FakeUsers(), FakeStore())
+        store.set("b", [48])
+        let cases = Self.cases.filter { $0.user == "ada" && [.get, .put, .delete, .increment].contains($0.ask) }
+        let operations = cases.map { each in
+            Strata_V1_PipelineOperation.with {
+                switch each.ask {
+                case .get: $0.get.key = Data(each.key.utf8)
+                case .put: $0.put.key = Data(each.key.utf8)
+                case .delete: $0.delete.key = Data(each.key.utf8)
+                default: $0.increment.key = Data(each.key.utf8)
+                }
+            }
+        }
+        let request = Strata_V1_PipelineRequest.with { $0.operations = operations + [.init()] }
+        let (port, server) = try await bindGRPC([], store, authenticator: users.authenticator())
+        let serving = Task { try await server.serve() }
+        defer { serving.cancel() }
+        let results = try await withLoopbackClient(port: port) { client in
+            let keys = Strata_V1_KeyValue.Client(wrapping: client)
+            let refusal = await #expect(throws: RPCError.self) {
+                try await keys.pipeline(request, metadata: ["authorization": "Basic YWRhOng="]) {
+                    for try await _ in $0.messages {}
+                }
+            }
+            #expect(refusal?.code == .unauthenticated)
+            return try await keys.pipeline(request, metadata: ["authorization": .string(cases[0].authorization ?? "")])
+            {
+                try await $0.messages.reduce(into: [Strata_V1_PipelineResult]()) { $0 += $1.results }
+            }
+        }
+        let statuses = results.sorted { $0.position < $1.position }.map(\.failure.status)
+        #expect(statuses == cases.map { $0.verdict == .denied ? 7 : 0 } + [12])
+        #expect(store.value("b") == [48] && store.value("a/1") == [50])
+    }
+
     private func overRESP(_ store: FakeStore, _ authenticator: Authenticator) async throws -> [Verdict] {
         let server = try await RESPServer.start(
             host: "127.0.0.1", port: 0, group: MultiThreadedEventLoopGroup.singleton, layer: store.layer,

@@ -5,6 +5,7 @@
 // reports a closed stream from inside a flush, so that report must not write or flush. Nothing may be written to a
 // stream that has left the table.
 import Base
+import Cluster
 import FrontEndKit
 import GRPCCore
 import NIOCore
@@ -26,6 +27,8 @@ final class GRPCConnection: ChannelInboundHandler {
         /// At most one of the two is set; none after the call's last frame.
         var keyCall: KeyCall?
         var serviceCall: ServiceCall?
+        /// Beside `keyCall`, once a pipeline's operations are submitted.
+        var pipeline: KeyPipeline?
         var isInputOpen = true
         var hasSentHeaders = false
         /// What the stream holds of the node's budgets, and of `unsentBytes`.
@@ -49,6 +52,9 @@ final class GRPCConnection: ChannelInboundHandler {
     private var unsentBytes = 0
     private var lacksRoom = false
     private var strayFrames = 0
+    /// The operations of all pipelines that have no result yet, and the pipelines with results to send.
+    private var pipelined = 0
+    private var answeredPipelines: [HTTP2StreamID] = []
 
     /// - Parameter start: gives a call to its service.
     init(
@@ -193,6 +199,7 @@ extension GRPCConnection {
         let isLimited = gate.limitsMessages(of: connection) && !GRPCServerSettings.bulkPaths.contains(call.path)
         let bytesMax = isLimited ? GRPCServerSettings.controlBytesMax : GRPCServerSettings.requestBytesMax
         if let method = KeyMethod.byPath[call.path] {
+            let bytesMax = method == .pipeline ? KeyPipeline.requestBytesMax : bytesMax
             stream.keyCall = KeyCall(method, call, trace: keys.trace(in: headers), bytesMax: bytesMax)
             return identify(id, stream, call.authorization, context.eventLoop)
         }
@@ -249,16 +256,34 @@ extension GRPCConnection {
         }
         hold(0, for: stream)
         do throws(RPCError) {
-            guard let operation = try stream.keyCall?.drainOperation(), let call = stream.keyCall else { return }
-            var request = KeyRequest(
-                from: self, tag: UInt64(Int32(id)), caller: caller, operation: call.method.metrics(in: keys.operations),
-                receivedBytes: operation.byteCount, begun: call.begun)
-            (request.id, request.trace) = (call.requestID, call.trace)
-            request.timeout = call.timeout(atMost: request.timeout)
-            requests.submit(operation, request)
+            guard let request = try stream.keyCall?.drainRequest(), let call = stream.keyCall else { return }
+            switch request {
+            case .one(let operation): submit(operation, of: call, from: caller, Tag(id))
+            case .pipeline(let operations):
+                stream.pipeline = try KeyPipeline(operations, beside: pipelined)
+                pipelined += operations.count
+                if operations.isEmpty { answeredPipelines.append(id) }
+                for (position, operation) in operations.enumerated() {
+                    let tag = Tag(id, position: position)
+                    do throws(RequestError) {
+                        submit(try KeyOperation(operation), of: call, from: caller, tag)
+                    } catch {
+                        _ = accept(.failed(error), to: tag.number)
+                    }
+                }
+            }
         } catch {
             fail(id, stream, error)
         }
+    }
+
+    private func submit(_ operation: KeyOperation, of call: KeyCall, from caller: Caller, _ tag: Tag) {
+        var request = KeyRequest(
+            from: self, tag: tag.number, caller: caller, operation: keys.operations.of(operation),
+            receivedBytes: operation.byteCount, begun: call.begun)
+        (request.id, request.trace) = (call.requestID, call.trace)
+        request.timeout = call.timeout(atMost: request.timeout)
+        requests.submit(operation, request)
     }
 
     /// Sets a stream's part of the budget for unfinished messages. A message that arrives in one frame takes no lock.
@@ -272,7 +297,11 @@ extension GRPCConnection {
         guard let stream = streams.removeValue(forKey: id) else { return }
         endCall(of: stream)
         if stream.isStrangers { gate.endStream(on: connection) }
-        unsentBytes -= stream.unsentBytes
+        noteSent(stream.unsentBytes)
+    }
+
+    private func noteSent(_ bytes: Int) {
+        unsentBytes -= bytes
         guard lacksRoom, context != nil, unsentBytes < Self.unsentBytesMax else { return }
         lacksRoom = false
         // The connection may be closed by then; its reads end in either case.
@@ -282,6 +311,10 @@ extension GRPCConnection {
     private func endCall(of stream: Stream) {
         hold(0, for: stream)
         stream.keyCall = nil
+        if let pipeline = stream.pipeline.take() {
+            pipelined -= pipeline.openCount
+            noteSent(pipeline.heldBytes)
+        }
         stream.serviceCall.take()?.close()
     }
 }
@@ -289,16 +322,34 @@ extension GRPCConnection {
 // MARK: - Answers
 
 extension GRPCConnection: KeyClient {
+    /// Names a call, and an operation of it if it is a pipeline.
+    private struct Tag {
+        let number: UInt64
+
+        init(_ number: UInt64) { self.number = number }
+        init(_ id: HTTP2StreamID, position: Int = 0) { number = UInt64(position) << 32 | UInt64(Int32(id)) }
+
+        var id: HTTP2StreamID { HTTP2StreamID(Int(number & 0xffff_ffff)) }
+        var position: Int { Int(number >> 32) }
+    }
+
     func room(for tag: UInt64) -> AnswerRoom {
-        guard streams[HTTP2StreamID(Int(tag))]?.keyCall != nil else { return .gone }
+        guard streams[Tag(tag).id]?.keyCall != nil else { return .gone }
         guard unsentBytes >= Self.unsentBytesMax else { return .free }
         lacksRoom = true
         return .full
     }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
-        let id = HTTP2StreamID(Int(tag))
+        let id = Tag(tag).id
         guard let stream = streams[id], let method = stream.keyCall?.method else { return 0 }
+        let sent = if case .value(let value?) = answer { value.count } else { 0 }
+        if let bytes = stream.pipeline?.accept(answer, at: Tag(tag).position) {
+            pipelined -= 1
+            unsentBytes += bytes
+            if answeredPipelines.last != id { answeredPipelines.append(id) }
+            return sent
+        }
         do throws(RPCError) {
             let message = ByteBuffer(message: try method.response(answer))
             stream.unsentBytes = message.readableBytes
@@ -309,10 +360,22 @@ extension GRPCConnection: KeyClient {
         } catch {
             finish(id, stream, .only(error))
         }
-        return if case .value(let value?) = answer { value.count } else { 0 }
+        return sent
+    }
+
+    /// Writes the results that a pipeline has so far, and ends its call after the last.
+    private func writeResults(of id: HTTP2StreamID) {
+        guard let stream = streams[id], let messages = stream.pipeline?.drainMessages() else { return }
+        if !exchange(&stream.hasSentHeaders, with: true) { write(.headers(.init(headers: .response)), to: id) }
+        for (message, bytes) in messages {
+            control.noteAnswer()
+            write(.data(.init(data: .byteBuffer(ByteBuffer(message: message)))), to: id) { $0.noteSent(bytes) }
+        }
+        if stream.pipeline?.openCount == 0 { finish(id, stream, .success) }
     }
 
     func sendAnswers() {
+        while let id = answeredPipelines.popLast() { writeResults(of: id) }
         guard isFlushDue else { return }
         isFlushDue = false
         context?.flush()
@@ -343,8 +406,7 @@ extension GRPCConnection: KeyClient {
     /// Ends a call that has not reached the request layer, or whose messages can't be read.
     private func fail(_ id: HTTP2StreamID, _ stream: Stream, _ error: RPCError) {
         var error = error
-        if let call = stream.keyCall {
-            let operation = call.method.metrics(in: keys.operations)
+        if let call = stream.keyCall, let operation = call.method.metrics(in: keys.operations) {
             operation.record(since: call.begun, RequestOutcome(error))
             error = operation.named(error, given: call.requestID)
         }
