@@ -33,6 +33,11 @@ final class SentFlag: Sendable {
     func set() {
         flag.store(true, ordering: .releasing)
     }
+
+    /// The server has said that it did nothing.
+    func clear() {
+        flag.store(false, ordering: .releasing)
+    }
 }
 
 extension StrataClient {

@@ -23,4 +23,18 @@ extension GRPCClient {
             try response.message
         }
     }
+
+    /// Sends one request, and passes on each response.
+    /// - Parameter request: called when the call has a stream on a connection, and not at all if it fails before.
+    func once<Request: Message, Response: Message>(
+        _ method: MethodDescriptor, options: CallOptions, request: @escaping @Sendable () -> Request,
+        receive: @escaping @Sendable (Response) -> Void
+    ) async throws {
+        try await bidirectionalStreaming(
+            request: StreamingClientRequest<Request> { try await $0.write(request()) }, descriptor: method,
+            serializer: ProtobufSerializer<Request>(), deserializer: ProtobufDeserializer<Response>(), options: options
+        ) { response in
+            for try await message in response.messages { receive(message) }
+        }
+    }
 }

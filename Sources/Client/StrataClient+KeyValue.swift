@@ -28,9 +28,7 @@ extension StrataClient {
         return try await once(isIdempotent: isIdempotent) { (address, options, session, sent) async throws -> UInt64 in
             var message = message
             if let session { message.session = session }
-            let response: Strata_V1_PutResponse = try await self.pool.connection(to: address).once(
-                message, Strata_V1_KeyValue.Method.Put.descriptor, options: options, sent: sent)
-            return response.revision
+            return try await self.pipelines.send(message, to: address, options: options, sent: sent).revision
         }
     }
 
@@ -46,9 +44,7 @@ extension StrataClient {
         return try await once(isIdempotent: isIdempotent) { (address, options, session, sent) async throws -> UInt64 in
             var message = message
             if let session { message.session = session }
-            let response: Strata_V1_DeleteResponse = try await self.pool.connection(to: address).once(
-                message, Strata_V1_KeyValue.Method.Delete.descriptor, options: options, sent: sent)
-            return response.revision
+            return try await self.pipelines.send(message, to: address, options: options, sent: sent).revision
         }
     }
 
@@ -63,9 +59,7 @@ extension StrataClient {
         return try await once(isIdempotent: false) { (address, options, session, sent) async throws -> Int64 in
             var message = message
             if let session { message.session = session }
-            let response: Strata_V1_IncrementResponse = try await self.pool.connection(to: address).once(
-                message, Strata_V1_KeyValue.Method.Increment.descriptor, options: options, sent: sent)
-            return response.value
+            return try await self.pipelines.send(message, to: address, options: options, sent: sent).value
         }
     }
 
@@ -77,9 +71,10 @@ extension StrataClient {
         request.key = Data(key)
         request.consistency = freshness == .stale ? .stale : .linearizable
         let message = request
-        return try await retrying(first: nil, until: newDeadline) { (address, options) async -> Attempt<[UInt8]?> in
+        return try await retrying(first: pipelines.gatheringAt, until: newDeadline) {
+            (address, options) async -> Attempt<[UInt8]?> in
             do {
-                let response = try await self.keyValue(address).get(message, options: options)
+                let response = try await self.pipelines.send(message, to: address, options: options, sent: SentFlag())
                 return .done(response.found ? Array(response.value) : nil)
             } catch {
                 return self.judge(error, from: address, wasSent: true, isIdempotent: true)

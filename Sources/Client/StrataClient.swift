@@ -21,6 +21,7 @@ public final class StrataClient: Sendable {
 
     let clock: ClientClock
     let pool: ConnectionPool
+    let pipelines: KeyPipelines
     let routing = PartitionRouting()
     /// Caches each consumer group's coordinator, under the group's name and partition 0.
     let coordinators = PartitionRouting()
@@ -53,6 +54,7 @@ public final class StrataClient: Sendable {
         sessions = WriteSessions(clock: self.clock)
         servers = ServerChoice(endpoints: endpoints, clock: self.clock)
         pool = ConnectionPool(options, names: names)
+        pipelines = KeyPipelines(pool, clock: self.clock)
     }
 
     /// Closes the client's sessions and then all connections, waiting at most one second for each step. Requests that

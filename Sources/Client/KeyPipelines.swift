@@ -1,0 +1,190 @@
+// Lets requests for keys that are made at the same time share one call of `KeyValue.Pipeline`. A call costs both sides
+// far more than a small request does. Each request keeps its own outcome. A lone or large request has its own call, and
+// so have all requests to a server that does not know pipelines.
+internal import Foundation
+internal import GRPCCore
+internal import StrataProtocol
+internal import SwiftProtobuf
+internal import Synchronization
+
+final class KeyPipelines: Sendable {
+    /// The server's limit for one pipeline.
+    static let operationsMax: Int = 128
+    /// The most bytes of key and value of a request that shares a call. A full pipeline stays below the server's 1 MiB.
+    static let operationBytesMax: Int = 7 * 1024
+    /// The least `responseBytesMax` with which the results of many writes certainly fit a message.
+    private static let responseBytesMin: Int = 1024 * 1024
+    /// After this time, a server that did not know pipelines is asked again.
+    static let olderServerTime: Duration = .seconds(60)
+
+    /// While this many requests are in pipelines under way, a new pipeline waits for the end of one, and gathers more.
+    static let lingerRequests: Int = 16
+    /// The longest such wait, in real time.
+    static let lingerMax: Duration = .milliseconds(2)
+
+    private struct State {
+        /// Requests under way, shared or not.
+        var requests: Int = 0
+        /// The pipelines that still take requests, oldest first.
+        var gathering: [(address: String, pipeline: Pipeline)] = []
+        /// Requests in the pipelines that have begun their calls.
+        var departed: Int = 0
+        /// The timers of the pipelines that linger.
+        var timers: [Task<Void, Never>] = []
+        /// Until when each server is taken to be older than pipelines.
+        var older: [String: ClientClock.Instant] = [:]
+    }
+
+    private let pool: ConnectionPool
+    private let clock: ClientClock
+    private let state: Mutex<State> = Mutex(State())
+
+    init(_ pool: ConnectionPool, clock: ClientClock) {
+        self.pool = pool
+        self.clock = clock
+    }
+
+    /// The server for which requests are just being gathered. A request that any server can take should go there.
+    var gatheringAt: String? { state.withLock { $0.gathering.last?.address } }
+
+    /// Makes one attempt. It fails as a call of its own would.
+    /// - Parameter sent: set before the first byte can leave.
+    func send<Request: PipelinedRequest>(
+        _ request: Request, to address: String, options: CallOptions, sent: SentFlag
+    ) async throws -> Request.Response {
+        let ticket: Pipeline.Ticket? = enter(request, address, options, sent)
+        defer { state.withLock { $0.requests -= 1 } }
+        switch try await ticket?.outcome() {
+        case nil:
+            return try await pool.connection(to: address).once(request, Request.method, options: options, sent: sent)
+        case .failure(let failure): throw RPCError(failure)
+        case let outcome?:
+            guard let response: Request.Response = Request.response(in: outcome) else { throw Pipeline.noResult }
+            return response
+        }
+    }
+
+    /// Counts a request, and adds it to a pipeline unless it should have its own call.
+    private func enter<Request: PipelinedRequest>(
+        _ request: Request, _ address: String, _ options: CallOptions, _ sent: SentFlag
+    ) -> Pipeline.Ticket? {
+        let mayShare: Bool =
+            request.byteCount <= Self.operationBytesMax
+            && options.maxResponseMessageBytes ?? .max >= Self.responseBytesMin
+        let (ticket, isNew): (Pipeline.Ticket?, Bool) = state.withLock { state in
+            state.requests += 1
+            guard mayShare, state.requests > 1, state.older[address].map({ $0 <= clock.now }) ?? true else {
+                return (nil, false)
+            }
+            let member: Pipeline.Member = Pipeline.Member(operation: request.operation, sent: sent)
+            for (server, pipeline) in state.gathering where server == address && pipeline.isRead == Request.isRead {
+                if let ticket: Pipeline.Ticket = pipeline.add(member, timeout: options.timeout) {
+                    return (ticket, false)
+                }
+            }
+            let pipeline: Pipeline = Pipeline(isRead: Request.isRead, options: options)
+            state.gathering.append((address, pipeline))
+            return (pipeline.add(member, timeout: options.timeout), true)
+        }
+        // The task runs after those that are ready now, and they join meanwhile.
+        if isNew, let pipeline: Pipeline = ticket?.pipeline {
+            pipeline.adopt(Task { await self.run(pipeline, at: address) })
+        }
+        return ticket
+    }
+
+    private func run(_ pipeline: Pipeline, at address: String) async {
+        await linger()
+        state.withLock { $0.gathering.removeAll { $0.pipeline === pipeline } }
+        let (count, options): (Int, CallOptions) = pipeline.plan
+        guard count > 1 else { return pipeline.dissolve() }
+        state.withLock { $0.departed += count }
+        defer {
+            let timers: [Task<Void, Never>] = state.withLock { state in
+                state.departed -= count
+                return exchange(&state.timers, with: [])
+            }
+            for timer in timers { timer.cancel() }
+        }
+        do {
+            try await pipeline.call(pool.connection(to: address), options: options)
+            pipeline.fail(Pipeline.noResult)
+        } catch let error as RPCError where error.code == .unimplemented {
+            state.withLock { $0.older[address] = clock.now + Self.olderServerTime }
+            pipeline.dissolve()
+        } catch let error as RPCError where error.code == .resourceExhausted && pipeline.isRead {
+            // One value is too large for this client, and only its own read must fail.
+            pipeline.dissolve()
+        } catch {
+            pipeline.fail(error)
+        }
+    }
+
+    private func linger() async {
+        let timer: Task<Void, Never>? = state.withLock { state in
+            guard state.departed >= Self.lingerRequests else { return nil }
+            state.timers.append(Task { try? await Task.sleep(for: Self.lingerMax) })
+            return state.timers.last
+        }
+        await timer?.value
+    }
+}
+
+/// A request of `KeyValue` that a pipeline can carry.
+protocol PipelinedRequest: Message {
+    associatedtype Response: Message
+
+    static var method: MethodDescriptor { get }
+    static var isRead: Bool { get }
+    static func response(in outcome: Pipeline.Outcome) -> Response?
+    var operation: Strata_V1_PipelineOperation.OneOf_Request { get }
+    var byteCount: Int { get }
+}
+
+extension Strata_V1_PutRequest: PipelinedRequest {
+    static var method: MethodDescriptor { Strata_V1_KeyValue.Method.Put.descriptor }
+    static var isRead: Bool { false }
+    static func response(in outcome: Pipeline.Outcome) -> Strata_V1_PutResponse? {
+        if case .put(let response) = outcome { response } else { nil }
+    }
+    var operation: Strata_V1_PipelineOperation.OneOf_Request { .put(self) }
+    var byteCount: Int { key.count + value.count }
+}
+
+extension Strata_V1_GetRequest: PipelinedRequest {
+    static var method: MethodDescriptor { Strata_V1_KeyValue.Method.Get.descriptor }
+    static var isRead: Bool { true }
+    static func response(in outcome: Pipeline.Outcome) -> Strata_V1_GetResponse? {
+        if case .get(let response) = outcome { response } else { nil }
+    }
+    var operation: Strata_V1_PipelineOperation.OneOf_Request { .get(self) }
+    var byteCount: Int { key.count }
+}
+
+extension Strata_V1_DeleteRequest: PipelinedRequest {
+    static var method: MethodDescriptor { Strata_V1_KeyValue.Method.Delete.descriptor }
+    static var isRead: Bool { false }
+    static func response(in outcome: Pipeline.Outcome) -> Strata_V1_DeleteResponse? {
+        if case .delete(let response) = outcome { response } else { nil }
+    }
+    var operation: Strata_V1_PipelineOperation.OneOf_Request { .delete(self) }
+    var byteCount: Int { key.count }
+}
+
+extension Strata_V1_IncrementRequest: PipelinedRequest {
+    static var method: MethodDescriptor { Strata_V1_KeyValue.Method.Increment.descriptor }
+    static var isRead: Bool { false }
+    static func response(in outcome: Pipeline.Outcome) -> Strata_V1_IncrementResponse? {
+        if case .increment(let response) = outcome { response } else { nil }
+    }
+    var operation: Strata_V1_PipelineOperation.OneOf_Request { .increment(self) }
+    var byteCount: Int { key.count }
+}
+
+extension RPCError {
+    fileprivate init(_ failure: Strata_V1_PipelineFailure) {
+        let code: Code? = Status.Code(rawValue: Int(failure.status)).flatMap { Code($0) }
+        self.init(code: code ?? .unknown, message: failure.message)
+        for (key, value) in failure.metadata { metadata.addString(value, forKey: key) }
+    }
+}
