@@ -352,6 +352,8 @@ let package = Package(
                 "Telemetry", "Cluster", "KeyValue", "Broker", "GroupService", "StrataNode",
             ],
             path: "Benchmarks/HotPaths", exclude: ["counts.tsv"], swiftSettings: settings),
+        .executableTarget(
+            name: "ClientRate", dependencies: ["StrataClient"], path: "Benchmarks/ClientRate", swiftSettings: settings),
         tests("RaftTests", ["Raft", "RaftSimulation"], exclude: ["Scenarios"]),
         tests("KeyValueTests", ["KeyValue", "Cluster", "Raft", "SegmentedLog", "Storage", "SimulatedIO", "FileIO"]),
         tests(
