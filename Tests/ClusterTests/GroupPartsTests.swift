@@ -84,6 +84,16 @@ import Testing
         }
     }
 
+    @Test func writesBeyondANewLeadersFirstEntryAreKnownToBeLost() {
+        var writes = PendingWrites()
+        for index in UInt64(5)...7 { writes.append(entry(index, term: 1, [Answer()])) }
+        writes.append(entry(6, term: 3, [Answer()]))
+        expectTrue(writes.drainOverwritten(by: 1).isEmpty)
+        expectTrue(writes.drain(through: 5).map(\.index) == [5])
+        expectTrue(writes.drainOverwritten(by: 2).map(\.index) == [6, 7])
+        expectTrue(writes.count == 1 && writes.drain().map(\.term) == [3])
+    }
+
     @Test func entriesOfAnEarlierLeadershipKeepTheOrderOfTheLog() {
         var writes = PendingWrites()
         writes.append(entry(8, term: 2, [Answer()]))

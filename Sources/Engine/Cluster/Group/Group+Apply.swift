@@ -66,6 +66,7 @@ extension Group {
         for pending in writes.drain(through: entry.index) {
             HostCounters.add(pending.answer(entry), to: context.counters.committedCommands)
         }
+        for pending in writes.drainOverwritten(by: entry.term) { pending.failAsOverwritten() }
     }
 
     // MARK: applying on a worker

@@ -145,13 +145,14 @@ struct PendingWrites {
     }
 
     private var entries: [Entry] = []
+    private var appliedTerm: Term = 0
     /// Commands that wait, of all entries.
     private(set) var count = 0
 
     var isEmpty: Bool { entries.isEmpty }
 
     /// Adds an entry. Overwritten proposals from an earlier term may still wait at this index or later. Their outcome
-    /// is known once their indexes are applied.
+    /// is known once their indexes or an entry of a later term are applied.
     mutating func append(_ entry: Entry) {
         let isBehind = entries.last.map { $0.index < entry.index } ?? true
         entries.append(entry)
@@ -166,6 +167,17 @@ struct PendingWrites {
         entries.removeFirst(drained.count)
         count -= drained.reduce(0) { $0 + $1.commandCount }
         return drained
+    }
+
+    /// Takes out the entries of terms before that of an applied entry, once those up to its index are drained. Terms
+    /// never fall along a log, so none of them can be committed any more.
+    mutating func drainOverwritten(by term: Term) -> [Entry] {
+        guard term > appliedTerm else { return [] }
+        appliedTerm = term
+        let overwritten: [Entry] = entries.filter { $0.term < term }
+        entries.removeAll { $0.term < term }
+        count -= overwritten.reduce(0) { $0 + $1.commandCount }
+        return overwritten
     }
 
     /// Takes out the proposals whose time is over; their entries may still be applied.
@@ -191,7 +203,7 @@ extension PendingWrites.Entry {
         }
         guard term == applied.term else {
             // A committed entry of another leader stands at its index, so this one can never be committed.
-            fail(.unavailable("leadership changed; the write was not applied"))
+            failAsOverwritten()
             return 0
         }
         var committed: UInt64 = 0
@@ -203,6 +215,8 @@ extension PendingWrites.Entry {
         }
         return committed
     }
+
+    func failAsOverwritten() { fail(.unavailable("leadership changed; the write was not applied")) }
 
     func fail(_ error: RequestError) {
         for (_, proposal) in proposals { proposal.answer(.failure(error)) }
