@@ -30,8 +30,8 @@ final class HostRunner: Sendable {
     }
 
     private let state: Mutex<State> = Mutex(State())
-    /// Keeps a guest from locking twice, should a turn call back.
-    private let hasGuest: Atomic<Bool> = Atomic(false)
+    /// The threads that hold the lock or want it. It keeps a thread from locking twice, should a turn call back.
+    private let runners: Atomic<Int> = Atomic(0)
     private let isStopping: Atomic<Bool> = Atomic(false)
     private let wakeup: Wakeup = Wakeup()
 
@@ -40,9 +40,9 @@ final class HostRunner: Sendable {
 
     /// Takes the turn on this thread, or wakes the host's thread. It never waits.
     func takeTurn() {
-        guard !hasGuest.exchange(true, ordering: .acquiring) else { return wake() }
-        let isDone: Bool? = state.withLockIfAvailable { Self.visit(&$0) }
-        hasGuest.store(false, ordering: .releasing)
+        let isAlone: Bool = runners.add(1, ordering: .relaxed).oldValue == 0
+        let isDone: Bool? = isAlone ? state.withLockIfAvailable { Self.visit(&$0) } : nil
+        runners.subtract(1, ordering: .relaxed)
         if isDone != true { wake() }
     }
 
@@ -64,6 +64,7 @@ final class HostRunner: Sendable {
         let start: State = State(host: host)
         state.withLock { $0 = start }
         while !isStopping.load(ordering: .relaxed) {
+            runners.add(1, ordering: .relaxed)
             let pause: UInt64 = state.withLock { state in
                 guard let host: Host = state.host else { return 0 }
                 let due: UInt64 = host.turn()
@@ -73,6 +74,7 @@ final class HostRunner: Sendable {
                 state.alarm = exchange(&state.hasShortTimers, with: false) ? min(due, now + Self.timerSlack) : due
                 return state.alarm - now
             }
+            runners.subtract(1, ordering: .relaxed)
             if pause > 0 { wakeup.sleep(nanoseconds: pause) }
         }
         state.withLock { $0.host = nil }

@@ -102,6 +102,8 @@ public final class HostInbox: Sendable {
     static let clientBytesMax: UInt64 = 128 * 1024 * 1024
     /// A turn takes no further bulk events once it has this many bytes, so that control traffic does not wait long.
     static let turnBytesMax = 4 * 1024 * 1024
+    /// Larger events are left to the host's own thread, so that the thread that brings them can fetch the next.
+    static let deliveredBytesMax: Int = 64 * 1024
 
     struct Content {
         var control: [HostEvent] = []
@@ -171,7 +173,8 @@ public final class HostInbox: Sendable {
     ///
     /// Any completion may run inside the call. So the caller must hold no lock, and must not run at low priority.
     package func deliver(_ events: [HostEvent], lane: PeerLane = .bulk) {
-        enqueue(events.compactMap(admit), lane: lane, rouse: takeTurn)
+        let isLarge: Bool = events.reduce(0) { $0 + $1.byteCount } > Self.deliveredBytesMax
+        enqueue(events.compactMap(admit), lane: lane, rouse: isLarge ? wake : takeTurn)
     }
 
     /// Lets an idle host sleep on while the caller posts several events.
