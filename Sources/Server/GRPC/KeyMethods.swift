@@ -67,9 +67,7 @@ enum KeyMethod: CaseIterable {
     /// Decodes a request.
     func request(_ bytes: [UInt8]) throws(RPCError) -> Request {
         switch self {
-        case .get:
-            let request: Methods.Get.Input = try Self.decoded(bytes)
-            do throws(RequestError) { return .one(try KeyOperation(request)) } catch { throw error.status }
+        case .get: return .one(try KeyOperation(Self.decoded(bytes) as Methods.Get.Input))
         case .put: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
         case .delete: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Delete.Input))
         case .increment: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Increment.Input))
@@ -173,7 +171,7 @@ extension RPCError {
 }
 
 extension KeyOperation {
-    init(_ request: Strata_V1_GetRequest) throws(RequestError) {
+    init(_ request: Strata_V1_GetRequest) throws(RPCError) {
         self = .get(key: Array(request.key), try ReadConsistency(request.consistency))
     }
 
@@ -203,12 +201,13 @@ extension Strata_V1_GetResponse {
 }
 
 extension ReadConsistency {
-    fileprivate init(_ consistency: Strata_V1_Consistency) throws(RequestError) {
+    fileprivate init(_ consistency: Strata_V1_Consistency) throws(RPCError) {
         switch consistency {
         case .linearizable: self = .linearizable
         case .stale: self = .stale
         case .UNRECOGNIZED(let number):
-            throw .invalid(.corruptBatch, "consistency \(number) is not known; use LINEARIZABLE or STALE")
+            throw RPCError(
+                code: .invalidArgument, message: "consistency \(number) is not known; use LINEARIZABLE or STALE")
         }
     }
 }

@@ -52,29 +52,35 @@ struct KeyPipeline {
         }
     }
 
-    /// The sum of what `accept` has returned since the last ``drainMessages()``.
+    /// The sum of what `accept` and `refuse` have returned since the last ``drainMessages()``.
     var heldBytes: Int { responses.reduce(0) { $0 + $1.bytes } }
 
     /// - Returns: about the bytes that the result takes.
     mutating func accept(_ answer: KeyAnswer, at position: Int) -> Int {
-        var result: Strata_V1_PipelineResult = Strata_V1_PipelineResult()
-        result.position = UInt32(position)
-        var bytes: Int = Self.resultBytes
         switch (answer, kinds[position]) {
-        case (.failed(let error, let id), _): result.failure = Strata_V1_PipelineFailure(error.status.named(id))
-        case (.refused(let refusal, let id), _): result.failure = Strata_V1_PipelineFailure(RPCError(refusal).named(id))
-        case (.value(let value), _):
-            result.get = Strata_V1_GetResponse(value)
-            bytes += value?.count ?? 0
-        case (.number(let number), .increment): result.increment.value = Int64(bitPattern: number)
-        case (.number(let number), .delete): result.delete.revision = number
-        case (.number(let number), _): result.put.revision = number
+        case (.failed(let error, let id), _): refuse(error.status.named(id), at: position)
+        case (.refused(let refusal, let id), _): refuse(RPCError(refusal).named(id), at: position)
+        case (.value(let value), _): add(.get(Strata_V1_GetResponse(value)), at: position, bytes: value?.count ?? 0)
+        case (.number(let sum), .increment): add(.increment(.with { $0.value = Int64(bitPattern: sum) }), at: position)
+        case (.number(let number), .delete): add(.delete(.with { $0.revision = number }), at: position)
+        case (.number(let number), _): add(.put(.with { $0.revision = number }), at: position)
         }
-        if case .failure(let failure) = result.outcome { bytes += failure.message.utf8.count }
+    }
+
+    /// - Returns: about the bytes that the result takes.
+    mutating func refuse(_ error: RPCError, at position: Int) -> Int {
+        add(.failure(Strata_V1_PipelineFailure(error)), at: position, bytes: error.message.utf8.count)
+    }
+
+    private mutating func add(
+        _ outcome: Strata_V1_PipelineResult.OneOf_Outcome, at position: Int, bytes content: Int = 0
+    ) -> Int {
+        let bytes: Int = Self.resultBytes + content
         if responses.last.map({ $0.bytes + bytes > Self.responseBytesMax }) ?? true {
             responses.append((Strata_V1_PipelineResponse(), 0))
         }
-        responses[responses.count - 1].message.results.append(result)
+        responses[responses.count - 1].message.results.append(
+            .with { ($0.position, $0.outcome) = (UInt32(position), outcome) })
         responses[responses.count - 1].bytes += bytes
         openCount -= 1
         return bytes
@@ -88,13 +94,15 @@ struct KeyPipeline {
 }
 
 extension KeyOperation {
-    init(_ operation: Strata_V1_PipelineOperation) throws(RequestError) {
+    init(_ operation: Strata_V1_PipelineOperation) throws(RPCError) {
         switch operation.request {
         case .put(let request): self.init(request)
         case .get(let request): try self.init(request)
         case .delete(let request): self.init(request)
         case .increment(let request): self.init(request)
-        case nil: throw .invalid(.unsupported, "the operation is empty, or of a kind that this version does not know")
+        case nil:
+            throw RPCError(
+                code: .unimplemented, message: "the operation is empty, or of a kind that this version does not know")
         }
     }
 }

@@ -5,7 +5,6 @@
 // reports a closed stream from inside a flush, so that report must not write or flush. Nothing may be written to a
 // stream that has left the table.
 import Base
-import Cluster
 import FrontEndKit
 import GRPCCore
 import NIOCore
@@ -22,6 +21,8 @@ final class GRPCConnection: ChannelInboundHandler {
     static let unsentBytesMax = 4 * 1024 * 1024
     /// Frames for streams that do not exist. After each, NIOHTTP2 leaves the rest of the read in its buffer.
     static let strayFramesMax = 16
+    /// Cancelled calls whose reads may still wait for room.
+    static let cancelledCallsMax: Int = 16
 
     private final class Stream {
         /// At most one of the two is set; none after the call's last frame.
@@ -51,6 +52,7 @@ final class GRPCConnection: ChannelInboundHandler {
     private var isFlushDue = false
     private var unsentBytes = 0
     private var lacksRoom = false
+    private var cancelledCalls = 0
     private var strayFrames = 0
     /// The operations of all pipelines that have no result yet, and the pipelines with results to send.
     private var pipelined = 0
@@ -264,11 +266,10 @@ extension GRPCConnection {
                 pipelined += operations.count
                 if operations.isEmpty { answeredPipelines.append(id) }
                 for (position, operation) in operations.enumerated() {
-                    let tag = Tag(id, position: position)
-                    do throws(RequestError) {
-                        submit(try KeyOperation(operation), of: call, from: caller, tag)
+                    do throws(RPCError) {
+                        submit(try KeyOperation(operation), of: call, from: caller, Tag(id, position: position))
                     } catch {
-                        _ = accept(.failed(error), to: tag.number)
+                        noteResult(bytes: stream.pipeline?.refuse(error, at: position) ?? 0, of: id)
                     }
                 }
             }
@@ -295,9 +296,16 @@ extension GRPCConnection {
 
     private func remove(_ id: HTTP2StreamID) {
         guard let stream = streams.removeValue(forKey: id) else { return }
+        if lacksRoom, stream.keyCall != nil { noteCancelledCall() }
         endCall(of: stream)
         if stream.isStrangers { gate.endStream(on: connection) }
         noteSent(stream.unsentBytes)
+    }
+
+    /// Reads wait for room without a deadline, also after their call has ended. Resuming them drops those.
+    private func noteCancelledCall() {
+        cancelledCalls += 1
+        if cancelledCalls.isMultiple(of: Self.cancelledCallsMax) { later { $0.requests.resume($0) } }
     }
 
     private func noteSent(_ bytes: Int) {
@@ -345,9 +353,7 @@ extension GRPCConnection: KeyClient {
         guard let stream = streams[id], let method = stream.keyCall?.method else { return 0 }
         let sent = if case .value(let value?) = answer { value.count } else { 0 }
         if let bytes = stream.pipeline?.accept(answer, at: Tag(tag).position) {
-            pipelined -= 1
-            unsentBytes += bytes
-            if answeredPipelines.last != id { answeredPipelines.append(id) }
+            noteResult(bytes: bytes, of: id)
             return sent
         }
         do throws(RPCError) {
@@ -361,6 +367,12 @@ extension GRPCConnection: KeyClient {
             finish(id, stream, .only(error))
         }
         return sent
+    }
+
+    private func noteResult(bytes: Int, of id: HTTP2StreamID) {
+        pipelined -= 1
+        unsentBytes += bytes
+        if answeredPipelines.last != id { answeredPipelines.append(id) }
     }
 
     /// Writes the results that a pipeline has so far, and ends its call after the last.
