@@ -44,8 +44,10 @@ final class KeyPipelines: Sendable {
         self.clock = clock
     }
 
-    /// The server for which requests are just being gathered. A request that any server can take should go there.
-    var gatheringAt: String? { state.withLock { $0.gathering.last?.address } }
+    /// The server for which requests of this kind are just being gathered.
+    func gatheringServer(isRead: Bool) -> String? {
+        state.withLock { $0.gathering.last { $0.pipeline.isRead == isRead && !$0.pipeline.isFull }?.address }
+    }
 
     /// Makes one attempt. It fails as a call of its own would.
     /// - Parameter sent: set before the first byte can leave.
@@ -56,6 +58,8 @@ final class KeyPipelines: Sendable {
         defer { state.withLock { $0.requests -= 1 } }
         switch try await ticket?.outcome() {
         case nil:
+            var options: CallOptions = options
+            if let ticket { options.timeout = options.timeout.map { max($0 - (.now - ticket.pipeline.begun), .zero) } }
             return try await pool.connection(to: address).once(request, Request.method, options: options, sent: sent)
         case .failure(let failure): throw RPCError(failure)
         case let outcome?:
@@ -127,6 +131,13 @@ final class KeyPipelines: Sendable {
             return state.timers.last
         }
         await timer?.value
+    }
+}
+
+extension StrataClient {
+    /// Where a request for keys should go first, to share a call; nil leaves the choice to ``ServerChoice``.
+    func sharedServer(isRead: Bool) -> String? {
+        pipelines.gatheringServer(isRead: isRead).flatMap { servers.isAvoided($0) ? nil : $0 }
     }
 }
 

@@ -50,6 +50,7 @@ final class Pipeline: Sendable {
 
     /// Reads and writes share no call: reads may be repeated after a failure of the whole call.
     let isRead: Bool
+    let begun: ContinuousClock.Instant = .now
     /// Of the first request.
     private let timeout: Duration?
     private let state: Mutex<State>
@@ -70,6 +71,8 @@ final class Pipeline: Sendable {
             return Ticket(pipeline: self, place: state.seats.count - 1)
         }
     }
+
+    var isFull: Bool { state.withLock { $0.seats.count >= KeyPipelines.operationsMax } }
 
     /// The task is cancelled when the last request is.
     func adopt(_ task: Task<Void, Never>) { state.withLock { $0.task = task } }

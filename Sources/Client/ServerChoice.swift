@@ -39,6 +39,8 @@ final class ServerChoice: Sendable {
         }
     }
 
+    func isAvoided(_ address: String) -> Bool { state.withLock { $0.avoided[address] }.map { $0 > clock.now } ?? false }
+
     /// Passes over a server for a while. The longer its failed attempt took, the longer the while.
     func avoid(_ address: String, afterAttemptSince begun: ClientClock.Instant) {
         let now = clock.now

@@ -71,7 +71,7 @@ extension StrataClient {
         request.key = Data(key)
         request.consistency = freshness == .stale ? .stale : .linearizable
         let message = request
-        return try await retrying(first: pipelines.gatheringAt, until: newDeadline) {
+        return try await retrying(first: sharedServer(isRead: true), until: newDeadline) {
             (address, options) async -> Attempt<[UInt8]?> in
             do {
                 let response = try await self.pipelines.send(message, to: address, options: options, sent: SentFlag())

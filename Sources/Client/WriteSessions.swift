@@ -215,7 +215,7 @@ extension StrataClient {
         _ attempt: @escaping @Sendable (String, CallOptions, Strata_V1_SessionSequence?, SentFlag) async throws -> Value
     ) async throws(ClientError) -> Value {
         try await retrying(
-            first: pipelines.gatheringAt, until: deadline, isRepeatable: isIdempotent,
+            first: sharedServer(isRead: false), until: deadline, isRepeatable: isIdempotent,
             effect: session == nil ? .write : .sessionWrite
         ) { (address, options) async -> Attempt<Value> in
             let sent = SentFlag()
