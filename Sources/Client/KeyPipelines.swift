@@ -17,7 +17,7 @@ final class KeyPipelines: Sendable {
     /// After this time, a server that did not know pipelines is asked again.
     static let olderServerTime: Duration = .seconds(60)
 
-    /// While this many requests are in pipelines under way, a new pipeline waits for the end of one, and gathers more.
+    /// While this many requests are in pipelines under way, a new pipeline waits for the end of one, and takes more.
     static let lingerRequests: Int = 16
     /// The longest such wait, in real time.
     static let lingerMax: Duration = .milliseconds(2)
@@ -26,7 +26,7 @@ final class KeyPipelines: Sendable {
         /// Requests under way, shared or not.
         var requests: Int = 0
         /// The pipelines that still take requests, oldest first.
-        var gathering: [(address: String, pipeline: Pipeline)] = []
+        var filling: [(address: String, pipeline: Pipeline)] = []
         /// Requests in the pipelines that have begun their calls.
         var departed: Int = 0
         /// The timers of the pipelines that linger.
@@ -44,9 +44,9 @@ final class KeyPipelines: Sendable {
         self.clock = clock
     }
 
-    /// The server for which requests of this kind are just being gathered.
-    func gatheringServer(isRead: Bool) -> String? {
-        state.withLock { $0.gathering.last { $0.pipeline.isRead == isRead && !$0.pipeline.isFull }?.address }
+    /// The server for which requests of this kind are just being collected.
+    func fillingServer(isRead: Bool) -> String? {
+        state.withLock { $0.filling.last { $0.pipeline.isRead == isRead && !$0.pipeline.isFull }?.address }
     }
 
     /// Makes one attempt. It fails as a call of its own would.
@@ -81,13 +81,13 @@ final class KeyPipelines: Sendable {
                 return (nil, false)
             }
             let member: Pipeline.Member = Pipeline.Member(operation: request.operation, sent: sent)
-            for (server, pipeline) in state.gathering where server == address && pipeline.isRead == Request.isRead {
+            for (server, pipeline) in state.filling where server == address && pipeline.isRead == Request.isRead {
                 if let ticket: Pipeline.Ticket = pipeline.add(member, timeout: options.timeout) {
                     return (ticket, false)
                 }
             }
             let pipeline: Pipeline = Pipeline(isRead: Request.isRead, options: options)
-            state.gathering.append((address, pipeline))
+            state.filling.append((address, pipeline))
             return (pipeline.add(member, timeout: options.timeout), true)
         }
         // The task runs after those that are ready now, and they join meanwhile.
@@ -99,7 +99,7 @@ final class KeyPipelines: Sendable {
 
     private func run(_ pipeline: Pipeline, at address: String) async {
         await linger()
-        state.withLock { $0.gathering.removeAll { $0.pipeline === pipeline } }
+        state.withLock { $0.filling.removeAll { $0.pipeline === pipeline } }
         let (count, options): (Int, CallOptions) = pipeline.plan
         guard count > 1 else { return pipeline.dissolve() }
         state.withLock { $0.departed += count }
@@ -137,7 +137,7 @@ final class KeyPipelines: Sendable {
 extension StrataClient {
     /// Where a request for keys should go first, to share a call; nil leaves the choice to ``ServerChoice``.
     func sharedServer(isRead: Bool) -> String? {
-        pipelines.gatheringServer(isRead: isRead).flatMap { servers.isAvoided($0) ? nil : $0 }
+        pipelines.fillingServer(isRead: isRead).flatMap { servers.isAvoided($0) ? nil : $0 }
     }
 }
 

@@ -1,5 +1,5 @@
 // `KeyValue.Pipeline`: many operations in one call. Each is a request of its own in the request layer; this file only
-// gathers their results into messages.
+// collects their results into messages.
 import Broker
 import Cluster
 import FrontEndKit

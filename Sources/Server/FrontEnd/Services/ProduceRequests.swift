@@ -9,7 +9,7 @@ import NIOPosix
 /// The produce requests of one front end.
 package struct ProduceRequests: Sendable {
     /// A larger batch is left to the host's thread, so that the event loop can read the next one meanwhile.
-    static let gatheredBytesMax: Int = 8 * 1024
+    static let heldBytesMax: Int = 8 * 1024
 
     private let broker: any BrokerService
     private let inbox: HostInbox?
@@ -44,7 +44,7 @@ package struct ProduceRequests: Sendable {
             respond(result, metrics.nameFailure(outcome, why: "\(error)"))
         }
         guard let waiting else { return }
-        if bytes <= Self.gatheredBytesMax { holdTurnUntilEndOfPass() }
+        if bytes <= Self.heldBytesMax { holdTurnUntilEndOfPass() }
         // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
         let patience: Int64 = min(limit - limit / 4, Int64(BrokerLimits.readyWaitMilliseconds))
         broker.produce(topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: UInt32(patience))
