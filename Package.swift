@@ -195,24 +195,25 @@ let package = Package(
             name: "StrataProtocol", dependencies: grpc, path: "Sources/Protocol", exclude: ["Proto"],
             resources: [.embedInCode("Generated/descriptors.binpb")], swiftSettings: settings),
         .target(
-            name: "StrataClient", dependencies: ["StrataProtocol", "Records"] + grpc + nio + tls,
+            name: "StrataClient", dependencies: ["StrataProtocol", "Records", "UserInput"] + grpc + nio + tls,
             path: "Sources/Client", swiftSettings: settings),
         .target(
-            name: "LabKit", dependencies: ["Base", "Telemetry", histogram], path: "Sources/LabKit",
+            name: "LabKit", dependencies: ["Base", "Telemetry", "UserInput", histogram], path: "Sources/LabKit",
             swiftSettings: settings),
+        .target(name: "UserInput", swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
 
         part(
             "ServerConfig", in: "Server/Configuration",
             [
                 "Base", "BuildInfo", "Cluster", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft", "Storage",
-                "StrataNode", "Telemetry", arguments, configuration, logging, yaml,
+                "StrataNode", "Telemetry", "UserInput", arguments, configuration, logging, yaml,
             ] + nio),
         part(
             "FrontEndKit", in: "Server/FrontEnd",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "KeyValue", "PosixIO", "Raft", "ServerConfig",
-                "Telemetry", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
+                "Telemetry", "UserInput", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
             ] + grpc + nio + tls + cryptography),
         part(
             "PeerNetworking", in: "Server/PeerTransport",
@@ -236,12 +237,14 @@ let package = Package(
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
                 "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient", "StrataNode", "StrataProtocol",
+                "UserInput",
                 lifecycle, logging,
             ] + grpc + nio + http2),
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
                 "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode",
+                "UserInput",
                 http1, hummingbird, lifecycle, logging,
             ] + nio),
         part(
@@ -249,13 +252,14 @@ let package = Package(
             [
                 "AccessControl", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
                 "HTTPFrontEnd", "KeyValue", "PeerNetworking", "Raft", "ServerConfig", "ServerRuntime", "Storage",
-                "StrataNode", "Telemetry", hummingbird, lifecycle,
+                "StrataNode", "Telemetry", "UserInput", hummingbird, lifecycle,
             ] + nio + cryptography, resources: consolePage),
         part(
             "ServerCommands", in: "Server/Commands",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "IOBackend",
-                "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", arguments,
+                "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "UserInput",
+                arguments,
                 http1, signals,
             ] + nio + httpClient + tls),
         part(
@@ -263,7 +267,7 @@ let package = Package(
             [
                 "Cluster", "CommandOptions", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd",
                 "IOBackend", "PeerNetworking", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerRuntime",
-                "StrataNode", "WebConsole", arguments, configuration, lifecycle, logging, signals,
+                "StrataNode", "UserInput", "WebConsole", arguments, configuration, lifecycle, logging, signals,
             ] + nio),
         .executableTarget(
             name: "Server", dependencies: ["ServerProgram"], path: "Sources/Server/Main", swiftSettings: settings),
@@ -272,35 +276,38 @@ let package = Package(
             "LoadCore", in: "LoadGen/Core",
             [
                 "Base", "IOBackend", "LabKit", "Memory", "Records", "Storage", "StrataClient", "StrataProtocol",
+                "UserInput",
                 arguments, embeddedNIO,
             ] + grpc + nio + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",
-            ["Base", "LabKit", "LoadCore", "StrataClient", arguments, http1] + nio + httpClient + tls + cryptography,
+            ["Base", "LabKit", "LoadCore", "StrataClient", "UserInput", arguments, http1] + nio + httpClient + tls
+                + cryptography,
             resources: [.embedInCode("Faults/ClockShift/clock-shift.c")]),
         part(
             "StorageLab", in: "LoadGen/Storage",
             [
                 "Base", "CommandOptions", "FileIO", "IOBackend", "LabCluster", "LabKit", "LoadCore", "Memory",
-                "Storage", "Telemetry", "UringIO", arguments,
+                "Storage", "Telemetry", "UringIO", "UserInput", arguments,
             ]),
         part(
             "LabScenarios", in: "LoadGen/Scenarios",
             [
                 "Base", "LabCluster", "LabKit", "LoadCore", "Memory", "Records", "Storage", "StrataClient",
-                "StrataProtocol", arguments, http1,
+                "StrataProtocol", "UserInput", arguments, http1,
             ] + grpc + nio + httpClient),
         part(
             "LabComparison", in: "LoadGen/Comparison",
             [
                 "Base", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "Memory", "StorageLab", "Telemetry",
+                "UserInput",
                 arguments,
             ]),
         part(
             "LoadGenCommands", in: "LoadGen/Commands",
             [
                 "Base", "CommandOptions", "LabCluster", "LabComparison", "LabKit", "LabScenarios", "LoadCore",
-                "StorageLab", arguments,
+                "StorageLab", "UserInput", arguments,
             ]),
         .executableTarget(
             name: "LoadGen", dependencies: ["LoadGenCommands"], path: "Sources/LoadGen/Main", swiftSettings: settings),
@@ -387,16 +394,18 @@ let package = Package(
                 "FrontEndKit", "GRPCFrontEnd", "GroupService", "HTTPFrontEnd", "KeyValue", "PeerNetworking", "PosixIO",
                 "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
                 "ServerRuntime", "SimulatedIO", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
-                "TestSupport", "WebConsole", arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle,
+                "TestSupport", "UserInput", "WebConsole", arguments, configuration, embeddedNIO, http1, hummingbird,
+                lifecycle,
                 logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
-        tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport"] + grpc + nio),
-        tests("LabKitTests", ["Base", "LabKit", "Telemetry", histogram], exclude: ["Fixtures"]),
+        tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
+        tests("LabKitTests", ["Base", "LabKit", "Telemetry", "UserInput", histogram], exclude: ["Fixtures"]),
         tests(
             "LoadGenTests",
             [
                 "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
-                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "TestSupport", arguments,
+                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "TestSupport", "UserInput",
+                arguments,
             ] + grpc),
         tests(
             "InterfaceTests",

@@ -1,0 +1,135 @@
+// Durations and points in time. Durations are added up in attoseconds, the unit of `Duration`.
+
+extension TypedValue {
+    private static let second: UInt128 = 1_000_000_000_000_000_000
+    /// The longest duration, about 290 years. Callers can convert it to nanoseconds of 64 bits.
+    private static let secondsMax: UInt128 = 9_200_000_000
+    private static let timeUnits: [(names: [String], attoseconds: UInt128)] = [
+        (["ns", "nanosecond", "nanoseconds"], second / 1_000_000_000),
+        (["us", "\u{b5}s", "\u{3bc}s", "microsecond", "microseconds"], second / 1_000_000),
+        (["ms", "msec", "millis", "millisecond", "milliseconds"], second / 1_000),
+        (["s", "sec", "secs", "second", "seconds"], second),
+        (["m", "min", "mins", "minute", "minutes"], second * 60),
+        (["h", "hr", "hrs", "hour", "hours"], second * 3_600),
+        (["d", "day", "days"], second * 86_400),
+        (["w", "week", "weeks"], second * 604_800),
+    ]
+
+    /// Parses a duration such as `1s`, `300ms`, `1.5h`, `7d`, `1m30s` or `5 min`, of at most 290 years.
+    /// - Parameter unit: the unit of a bare number.
+    package static func duration(_ text: String, bare unit: Duration) throws(InputError) -> Duration {
+        let total: UInt128
+        if let number: Double = Double(trimmed(text)), number.isFinite, number >= 0, text.contains(where: \.isLetter) {
+            // A bare number with an exponent.
+            total = UInt128(exactly: (number * Double(attoseconds(of: unit))).rounded()) ?? UInt128.max
+        } else {
+            total = try attoseconds(in: text, bare: unit)
+        }
+        guard total <= secondsMax * second else { throw tooLong(text) }
+        return Duration(secondsComponent: Int64(total / second), attosecondsComponent: Int64(total % second))
+    }
+
+    /// Parses a duration into a whole number of `unit`, which is also the unit of a bare number.
+    package static func whole(_ text: String, of unit: Duration) throws(InputError) -> UInt64 {
+        if let number: UInt64 = UInt64(trimmed(text)) { return number }
+        let total: UInt128 = try attoseconds(in: text, bare: unit)
+        if try Quantity.terms(of: text, expected: "a duration").contains(where: { $0.unit.isEmpty && $0.isAmbiguous }) {
+            throw ambiguousPoint(in: text)
+        }
+        let size: UInt128 = max(1, attoseconds(of: unit))
+        guard total % size == 0 else {
+            let name: String = timeUnits.first { $0.attoseconds == size }?.names.last ?? "\(unit)"
+            throw InputError("\(quoted(text)) is not a whole number of \(name)")
+        }
+        guard let number: UInt64 = UInt64(exactly: total / size) else { throw tooLong(text) }
+        return number
+    }
+
+    /// Parses a duration into seconds, which are also the unit of a bare number.
+    package static func seconds(_ text: String) throws(InputError) -> Double {
+        let parsed: Duration = try duration(text, bare: .seconds(1))
+        // Through decimal text, so that `300ms` is exactly the Double that `0.3` is.
+        return Double(trimmed(text)) ?? Double("\(attoseconds(of: parsed))e-18") ?? 0
+    }
+
+    /// Parses a point in time into milliseconds since 1970: a bare number of them, or an ISO 8601 date with an optional
+    /// time. The time is UTC unless it has an offset.
+    package static func timestamp(_ text: String) throws(InputError) -> Int64 {
+        let typed: String = trimmed(text)
+        let early: InputError = InputError("\(quoted(text)) is before 1970")
+        if let milliseconds: Int64 = Int64(typed) {
+            guard milliseconds >= 0 else { throw early }
+            return milliseconds
+        }
+        let advice: String = "write 2026-01-31, 2026-01-31T12:00:00Z or milliseconds since 1970"
+        // No date is longer, and the patterns need not see a huge text.
+        let short: String = typed.utf8.count <= 64 ? typed.uppercased() : ""
+        if short.prefixMatch(of: #/[0-9]{1,2}[-./][0-9]{1,2}[-./][0-9]{2}/#) != nil {
+            throw InputError("\(quoted(text)) is ambiguous: the day or the month may come first; \(advice)")
+        }
+        guard let milliseconds: Int64 = milliseconds(ofDate: short) else {
+            throw InputError("\(quoted(text)) is not a point in time; \(advice)")
+        }
+        guard milliseconds >= 0 else { throw early }
+        return milliseconds
+    }
+
+    private static func attoseconds(in text: String, bare unit: Duration) throws(InputError) -> UInt128 {
+        let expected: String = "a duration such as 300ms, 1.5s, 5m, 2h or 7d"
+        let terms: [Quantity] = try Quantity.terms(of: text, expected: expected)
+        var total: UInt128 = 0
+        for term in terms {
+            let factor: UInt128? =
+                term.unit.isEmpty && terms.count == 1
+                ? attoseconds(of: unit) : timeUnits.first { $0.names.contains(term.unit) }?.attoseconds
+            guard let factor else { throw InputError("\(quoted(text)) is not \(expected)") }
+            guard let part: UInt128 = term.times(factor)?.value, part <= UInt128.max - total else {
+                throw tooLong(text)
+            }
+            total += part
+        }
+        return total
+    }
+
+    private static func attoseconds(of duration: Duration) -> UInt128 { UInt128(clamping: duration.attoseconds) }
+
+    private static func tooLong(_ text: String) -> InputError { InputError("\(quoted(text)) is too long a time") }
+
+    /// Returns nil unless `text` is a date that exists, with an optional time.
+    private static func milliseconds(ofDate text: String) -> Int64? {
+        let pattern: Regex<(Substring, Substring, Substring, Substring, Substring?)> =
+            #/([0-9]{4})-([0-9]{2})-([0-9]{2})(?:[T ](.+))?/#
+        guard let (_, yearText, monthText, dayText, timeText) = text.wholeMatch(of: pattern)?.output,
+            let year: Int64 = Int64(yearText), let month: Int = Int(monthText), let day: Int64 = Int64(dayText),
+            let time: Int64 = milliseconds(ofTime: timeText ?? "00:00")
+        else { return nil }
+        let isLeap: Bool = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
+        let lengths: [Int64] = [31, isLeap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
+        guard (1...12).contains(month), (1...lengths[month - 1]).contains(day) else { return nil }
+        func leapDays(before year: Int64) -> Int64 {
+            let last: Int64 = year - 1
+            return last / 4 - last / 100 + last / 400
+        }
+        let newYear: Int64 = (year - 1970) * 365 + leapDays(before: year) - leapDays(before: 1970)
+        let days: Int64 = lengths[..<(month - 1)].reduce(newYear, +) + day - 1
+        return days * 86_400_000 + time
+    }
+
+    /// The milliseconds from midnight UTC to a time of day, which may have an offset.
+    private static func milliseconds(ofTime text: Substring) -> Int64? {
+        let pattern:
+            Regex<(Substring, Substring, Substring, Substring?, Substring?, Substring?, Substring?, Substring?)> =
+                #/
+                ([01][0-9]|2[0-3]) : ([0-5][0-9]) (?: : ([0-5][0-9]) (?: [.,] ([0-9]+) )? )?
+                \s? (?: Z | UTC | ([-+]) ([01][0-9]|2[0-3]) (?: :? ([0-5][0-9]) )? )?
+                /#
+        guard
+            let (_, hour, minute, second, fraction, sign, zoneHour, zoneMinute) = text.wholeMatch(of: pattern)?.output
+        else { return nil }
+        func number(_ digits: Substring?) -> Int64 { digits.flatMap { Int64($0) } ?? 0 }
+        let offset: Int64 = number(zoneHour) * 60 + number(zoneMinute)
+        let minutes: Int64 = number(hour) * 60 + number(minute) + (sign == "-" ? offset : -offset)
+        let thousandths: Int64 = number((String(fraction ?? "") + "000").prefix(3))
+        return (minutes * 60 + number(second)) * 1000 + thousandths
+    }
+}
