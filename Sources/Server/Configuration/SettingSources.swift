@@ -117,7 +117,7 @@ extension SettingValues {
         }
         let document: JSONValue
         do throws(JSONFailure) {
-            document = try isYAML ? YAMLDocument(text).value() : JSONReader.read(bytes)
+            document = try isYAML ? YAMLDocument(text).value() : JSONReader.read(bytes, valuesMax: YAMLSize.valuesMax)
         } catch {
             throw .configuration("\(source) is not \(isYAML ? "YAML" : "JSON"): \(error); \(example)")
         }

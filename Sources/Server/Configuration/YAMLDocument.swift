@@ -4,17 +4,13 @@ import Yams
 
 /// A configuration file with the places of its keys.
 struct YAMLDocument {
-    /// The most values in one file, counting every expansion of an alias: a few aliases can expand to billions.
-    static let valuesMax = 10_000
-    /// The deepest nesting of mappings and lists.
-    static let depthMax = 32
-
     private let root: Node?
 
-    /// - Throws: `JSONFailure` with the position of the syntax error.
+    /// - Throws: `JSONFailure` with the position of the syntax error, or of the value that exceeds ``YAMLSize``.
     init(_ text: String) throws(JSONFailure) {
+        try YAMLSize.check(text)
         do {
-            root = try Yams.compose(yaml: text)
+            root = try Yams.compose(yaml: text, .basic)
         } catch let error as YamlError {
             throw Self.failure(error)
         } catch {
@@ -24,8 +20,7 @@ struct YAMLDocument {
 
     /// The document in the types of JSON; null when it is empty.
     func value() throws(JSONFailure) -> JSONValue {
-        var left = Self.valuesMax
-        return try root.map { node throws(JSONFailure) in try Self.value(of: node, depth: 0, &left) } ?? .null
+        try root.map { node throws(JSONFailure) in try Self.value(of: node, depth: 0) } ?? .null
     }
 
     /// Returns the 1-based line of a key, or of its nearest existing parent.
@@ -40,22 +35,22 @@ struct YAMLDocument {
         return line
     }
 
-    private static func value(of node: Node, depth: Int, _ left: inout Int) throws(JSONFailure) -> JSONValue {
-        left -= 1
-        guard left >= 0, depth <= depthMax else {
-            throw failure("more than \(valuesMax) values, or \(depthMax) levels", node.mark)
+    private static func value(of node: Node, depth: Int) throws(JSONFailure) -> JSONValue {
+        // Aliases can nest deeper than the text does.
+        guard depth <= YAMLSize.depthMax else {
+            throw failure("it has more than \(YAMLSize.depthMax) levels", node.mark)
         }
         switch node {
         case .scalar(let scalar): return value(of: scalar)
         case .sequence(let sequence):
             var items: [JSONValue] = []
-            for item in sequence { items.append(try value(of: item, depth: depth + 1, &left)) }
+            for item in sequence { items.append(try value(of: item, depth: depth + 1)) }
             return .array(items)
         case .mapping(let mapping):
             var fields: [JSONValue.Field] = []
             for (key, item) in mapping {
                 guard let name = key.scalar?.string else { throw failure("a key must be a word", key.mark) }
-                fields.append(JSONValue.Field(name: name, value: try value(of: item, depth: depth + 1, &left)))
+                fields.append(JSONValue.Field(name: name, value: try value(of: item, depth: depth + 1)))
             }
             return .object(fields)
         case .alias: throw failure("an alias stands for nothing", node.mark)
@@ -87,7 +82,7 @@ struct YAMLDocument {
             failure(problem, mark)
         case .reader(let problem, _, _, _): failure(problem, nil)
         case .duplicatedKeysInMapping(let names, let context):
-            failure("the name \"\(names.first ?? "")\" appears twice", context.mark)
+            failure("the name \"\(JSONValue.shortened(names.first ?? ""))\" appears twice", context.mark)
         default: failure("it can't be read", nil)
         }
     }

@@ -36,10 +36,10 @@ package struct JSONReader {
         return value
     }
 
-    package static func read(_ bytes: [UInt8]) throws(JSONFailure) -> JSONValue {
+    package static func read(_ bytes: [UInt8], valuesMax: Int = .max) throws(JSONFailure) -> JSONValue {
         let result: Result<JSONValue, JSONFailure> = bytes.withUnsafeBytes { buffer in
             do throws(JSONFailure) {
-                return .success(try read(buffer))
+                return .success(try read(buffer, valuesMax: valuesMax))
             } catch {
                 return .failure(error)
             }
@@ -112,7 +112,7 @@ package struct JSONReader {
             guard next == UInt8(ascii: "\"") else { throw failure("a name in quotes is expected here") }
             let name = String(decoding: try string(), as: UTF8.self)
             guard !fields.contains(where: { $0.name == name }) else {
-                throw failure("the name \"\(name)\" appears twice", at: start)
+                throw failure("the name \"\(JSONValue.shortened(name))\" appears twice", at: start)
             }
             guard fields.count < Self.fieldsMax else {
                 throw failure("an object has more than \(Self.fieldsMax) names", at: start)
