@@ -2,6 +2,7 @@
 // listener the host comes from `--advertise`, or from the interface that routes to the peers. A wildcard must never be
 // advertised to a cluster.
 import Glibc
+import UserInput
 
 /// What `--advertise` says: `node1.example`, `node1.example:9092`, `http=www.example:80,peers=10.0.0.1:7004`.
 package struct Advertised: Hashable, Sendable {
@@ -24,7 +25,7 @@ package struct Advertised: Hashable, Sendable {
     init?(items: [String]) {
         for item in items {
             let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            let listener = parts.count == 1 ? .grpc : Listener(rawValue: parts[0])
+            let listener = parts.count == 1 ? .grpc : Listener(rawValue: TypedValue.word(parts[0]))
             guard let listener, let text = parts.last, addresses[listener] == nil else { return nil }
             if let address = try? ListenAddress(parsing: text) {
                 guard address.isDialable else { return nil }
@@ -35,10 +36,11 @@ package struct Advertised: Hashable, Sendable {
                 }
             } else {
                 // A host without a port: each listener keeps its own port.
+                let name: String = TypedValue.endpoint(text).address
                 var buffer = in6_addr()
-                let isIPv6 = inet_pton(AF_INET6, text, &buffer) == 1
+                let isIPv6 = inet_pton(AF_INET6, name, &buffer) == 1
                 guard parts.count == 1, host == nil,
-                    let address = try? ListenAddress(parsing: isIPv6 ? "[\(text)]:1" : "\(text):1"),
+                    let address = try? ListenAddress(parsing: isIPv6 ? "[\(name)]:1" : "\(name):1"),
                     address.isDialable
                 else { return nil }
                 host = address.host

@@ -2,6 +2,7 @@
 // never "all interfaces": a node is not opened to the network by leaving something out.
 import Glibc
 import NIOCore
+import UserInput
 
 /// Where a listener is bound, or where a client connects.
 package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
@@ -19,22 +20,36 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Reads `:7001`, `7001`, `host:7001` or `[v6]:7001`.
+    /// Reads an address as people type it. Blanks around it, a scheme such as `http://` and a last `/` are ignored.
     package init(parsing text: String) throws(CommandError) {
+        let address: String = TypedValue.endpoint(text).address
+        if address.utf8.contains(UInt8(ascii: ",")) {
+            throw .usage("\(TypedValue.quoted(text)) is a list; give one address")
+        }
+        if address.utf8.contains(UInt8(ascii: "/")) {
+            throw .usage("\(TypedValue.quoted(text)) has a path or an unknown scheme; write host:port")
+        }
+        try self.init(exactly: address)
+    }
+
+    /// Reads `:7001`, `7001`, `host:7001` or `[v6]:7001`, and nothing else.
+    package init(exactly text: String) throws(CommandError) {
         let bytes = Array(text.utf8)
         guard !bytes.isEmpty else {
             throw .usage("the address is empty; write host:port, for example 127.0.0.1:7001")
         }
         if bytes[0] == UInt8(ascii: "[") {
             guard let end = bytes.lastIndex(of: UInt8(ascii: "]")) else {
-                throw .usage("'\(text)' is not an address: the bracket is never closed; write [::1]:7001")
+                throw .usage(
+                    "\(TypedValue.quoted(text)) is not an address: the bracket is never closed; write [::1]:7001")
             }
             let host = bytes[1..<end]
             guard end + 1 < bytes.count, bytes[end + 1] == UInt8(ascii: ":") else {
-                throw .usage("'\(text)' has no port; write [host]:port, for example [::1]:7001")
+                throw .usage("\(TypedValue.quoted(text)) has no port; write [host]:port, for example [::1]:7001")
             }
             guard host.contains(UInt8(ascii: ":")), host.allSatisfy(Self.isIPv6Byte) else {
-                throw .usage("'\(text)' is not an address: brackets hold an IPv6 address, as in [::1]:7001")
+                throw .usage(
+                    "\(TypedValue.quoted(text)) is not an address: brackets hold an IPv6 address, as in [::1]:7001")
             }
             self.init(
                 host: String(decoding: host, as: UTF8.self), port: try Self.port(bytes[(end + 2)...], of: text))
@@ -42,17 +57,20 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
         }
         guard let colon = bytes.lastIndex(of: UInt8(ascii: ":")) else {
             guard bytes.allSatisfy(Self.isDigit) else {
-                throw .usage("'\(text)' has no port; write host:port, for example \(text):7001")
+                throw .usage(
+                    "\(TypedValue.quoted(text)) has no port; write host:port, for example \(bytes.count <= 64 ? text : "localhost"):7001"
+                )
             }
             self.init(host: Self.loopback, port: try Self.port(bytes[...], of: text))
             return
         }
         let host = bytes[..<colon]
         guard !host.contains(UInt8(ascii: ":")) else {
-            throw .usage("'\(text)' is not an address: put an IPv6 host in brackets, as in [::1]:7001")
+            throw .usage("\(TypedValue.quoted(text)) is not an address: put an IPv6 host in brackets, as in [::1]:7001")
         }
         guard host.count <= Self.hostBytesMax, host.allSatisfy(Self.isHostByte) else {
-            throw .usage("'\(text)' is not an address: a host name has letters, digits, dots and dashes only")
+            throw .usage(
+                "\(TypedValue.quoted(text)) is not an address: a host name has letters, digits, dots and dashes only")
         }
         self.init(
             host: host.isEmpty ? Self.loopback : String(decoding: host, as: UTF8.self),
@@ -69,12 +87,13 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
 
     private static func port(_ digits: ArraySlice<UInt8>, of text: String) throws(CommandError) -> Int {
         guard !digits.isEmpty else {
-            throw .usage("'\(text)' has no port after the colon; write host:port, for example 127.0.0.1:7001")
+            throw .usage(
+                "\(TypedValue.quoted(text)) has no port after the colon; write host:port, for example 127.0.0.1:7001")
         }
         guard digits.count <= 5, digits.allSatisfy(isDigit), let port = Int(String(decoding: digits, as: UTF8.self)),
             port <= UInt16.max
         else {
-            throw .usage("'\(text)' has no valid port: a port is a number from 0 to 65535")
+            throw .usage("\(TypedValue.quoted(text)) has no valid port: a port is a number from 0 to 65535")
         }
         return port
     }

@@ -18,7 +18,7 @@ import ServerConfig
 
 extension Member {
     /// Whether other nodes can connect to the member's address.
-    fileprivate var isDialable: Bool { (try? ListenAddress(parsing: address))?.isDialable == true }
+    fileprivate var isDialable: Bool { (try? ListenAddress(exactly: address))?.isDialable == true }
 }
 
 extension HTTPRoutes {

@@ -256,7 +256,7 @@ package final class PeerDirectory: Sendable {
         }
         let before = state.moved[known.id]
         let isElsewhere = view.member.address != known.address
-        let isUsable = (try? ListenAddress(parsing: view.member.address))?.isDialable == true
+        let isUsable = (try? ListenAddress(exactly: view.member.address))?.isDialable == true
         state.moved[known.id] = isElsewhere && isUsable ? view.member.address : nil
         return (nil, isNewRun || state.moved[known.id] != before)
     }
