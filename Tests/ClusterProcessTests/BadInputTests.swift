@@ -39,7 +39,7 @@ extension ProcessTests {
         @Test(arguments: [
             (#"{"strata":{"address":":21050","peers":":21051","joins":true}}"#, "strata.join"),
             (#"{"strata":{"address":":21050","peer":":21051"}}"#, "strata.peer"),
-            (#"{"strata":{"address":21050,"peers":[":21051"]}}"#, "strata.address"),
+            (#"{"strata":{"address":true,"peers":[":21051"]}}"#, "strata.address"),
             (#"{"address":":21050","peers":[":21051"]}"#, "within \"strata\""), ("", "is not JSON"),
             ("{}", "no \"strata\""),
         ])

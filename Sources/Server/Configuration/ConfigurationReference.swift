@@ -51,9 +51,27 @@ package enum ConfigurationReference {
     private static let rules = """
 
 
+        ## Values
+
+        Flags, variables and the file take the same values. Blanks around a value are ignored, and so is the letter case
+        of units and choices. `Server config show` prints numbers in the unit of the table above.
+
+        | kind | examples | note |
+        |---|---|---|
+        | time | `300ms`, `1s`, `1.5s`, `1m` | A bare number counts milliseconds. |
+        | bytes | `4096`, `512k`, `1GB`, `64 MiB` | `k` and `kB` are 1000, `Ki` and `KiB` 1024; likewise M, G, T. |
+        | count | `500`, `10k`, `1.5M`, `1_000` | A rate of requests or bytes may end with `/s`. |
+        | truth value | `true`, `yes`, `on`, `1`; `false`, `no`, `off`, `0` | Also for choices that have on or off. |
+        | choice | `INFO`, `warn`, `io_uring` | |
+        | address | `8080`, `:8080`, `host:8080`, `http://host:8080` | `https://` needs the TLS files. |
+        | path | `/var/lib/strata`, `~/strata` | `~` is the home folder, unless the path exists as written. |
+
+        `1,5` and `1.000` are refused, because the mark may stand for a fraction or for thousands.
+
         ## The file
 
-        A file whose name ends with `.yaml` or `.yml` is YAML, any other is JSON. It nests where a key has a dot:
+        A file whose name ends with `.yaml` or `.yml` is YAML, any other is JSON. It may be UTF-8 or UTF-16, with or
+        without a byte order mark. Write a key with its dots (`strata.log.level: info`), or nest it:
 
         ```yaml
         strata:
@@ -75,15 +93,17 @@ package enum ConfigurationReference {
                     "peer": {"port": 7004}, "log": {"level": "info"}}}
         ```
 
-        - A list is a list of texts, or one text with commas. `join` is `true` or `false`, or the text of it. Numbers
-          are numbers without a fraction, or the text of one. Everything else is a text. In YAML only `true` and `false`
-          are truth values: `on` is the text `on`.
+        - A list is a list of texts, or one text with commas. A number means what its digits mean as a flag: `id: 1`,
+          `http: 8080`. YAML is indented with spaces, not tabs.
         - Refused, with the line, the key, what was found and what is expected: a value of another type or out of its
           range, `null`, an unknown key (with the nearest known one), a key beside `strata` or outside of it, a key that
-          stands twice, an empty file, one over 1 MiB.
+          stands twice, an empty file, one over 1 MiB. With its aliases expanded, a file has at most 10,000 values and
+          4 MiB of text.
         - Refused likewise: a variable that begins with `STRATA_` and is no setting. Left alone are those that
           Kubernetes makes for services called `strata` or `strata-…` (`STRATA_SERVICE_HOST`, `STRATA_PORT=tcp://…`,
-          `STRATA_PORT_9092_TCP_ADDR`, …).
+          `STRATA_PORT_9092_TCP_ADDR`, …), and those of client commands: `STRATA_ENDPOINT`, `STRATA_TLS`,
+          `STRATA_CA_FILE`, `STRATA_CERT_FILE`, `STRATA_KEY_FILE`, `STRATA_USER`, `STRATA_PASSWORD_FILE` and
+          `STRATA_TOKEN_FILE`.
         - A refused node says one sentence on standard error and ends with status 1, or 64 where a flag is wrong in
           form. It has made no folder, opened no port and spoken to nobody.
 

@@ -3,6 +3,7 @@
 package import ArgumentParser
 import Configuration
 import Foundation
+import UserInput
 
 /// A node's flags.
 package struct NodeOptions: ParsableArguments {
@@ -134,12 +135,14 @@ package struct NodeOptions: ParsableArguments {
         ]
         for (setting, text) in given + listeners.given + access.given {
             guard let text else { continue }
-            if let problem = setting.problem(with: text) {
+            do throws(InputError) {
+                values.set(setting, try setting.parse(text))
+            } catch {
+                let problem: String = setting.refusal(of: text, because: error)
                 // A malformed address or port is a usage error.
                 let isUsage = setting.kind == .address || setting.kind == .peers || setting == .port
                 throw isUsage ? CommandError.usage(problem) : ServerError.configuration(problem)
             }
-            values.set(setting, text)
         }
         return try values.resolved(calling: \.flag)
     }

@@ -8,6 +8,7 @@ import IOBackend
 package import Logging
 import Memory
 package import Storage
+import UserInput
 
 /// The settings of one node. See `Setting` and Docs/Configuration.md for allowed values and defaults.
 package struct ServerConfiguration: Sendable {
@@ -63,8 +64,11 @@ package struct ServerConfiguration: Sendable {
         let config = config.scoped(to: "strata")
         func text(_ setting: Setting) throws(ServerError) -> String? {
             guard let text = config.string(forKey: ConfigKey(setting.path)) else { return nil }
-            if let problem = setting.problem(with: text) { throw .configuration(problem) }
-            return text
+            do throws(InputError) {
+                return try setting.parse(text)
+            } catch {
+                throw .configuration(setting.refusal(of: text, because: error))
+            }
         }
         let id = try text(.id)
         self.id = id
@@ -97,7 +101,9 @@ package struct ServerConfiguration: Sendable {
             throw ServerError.configuration("--join needs --peers: some members of the cluster to join")
         }
         rack = try text(.rack)
-        tls = try TLSSettings(text)
+        let tlsSettings: TLSSettings? = try TLSSettings(text)
+        tls = tlsSettings
+        if tlsSettings == nil { try Self.refuseTLSSchemes(text) }
         allowsInsecureListen = try text(.insecureListen) == "true"
         connectionLimits = try ConnectionLimits(text)
         peerPort = try text(.peerPort).flatMap { Int($0) } ?? 0
@@ -127,6 +133,18 @@ package struct ServerConfiguration: Sendable {
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
         try readRuntimeOptions(text)
+    }
+
+    /// A node without certificates must not speak plain text at an address that was written with `https://`.
+    private static func refuseTLSSchemes(_ text: (Setting) throws -> String?) throws {
+        for setting in [Setting.address, .http, .resp, .peers] {
+            for item in Setting.items(try text(setting) ?? "") {
+                guard TypedValue.endpoint(String(item.split(separator: "=").last ?? "")).isTLS == true else { continue }
+                throw ServerError.configuration(
+                    "\(setting.flag) \(TypedValue.quoted(item)) asks for TLS; give --tls-certificate, --tls-key and "
+                        + "--tls-authority, or leave out the scheme")
+            }
+        }
     }
 
     private mutating func readRuntimeOptions(_ text: (Setting) throws -> String?) rethrows {

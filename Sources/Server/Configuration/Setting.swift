@@ -6,11 +6,13 @@ import IOBackend
 import Logging
 import Memory
 import Storage
+package import UserInput
 
 /// One setting of a node.
 package struct Setting: Hashable, Sendable {
     /// What a value must be.
     package enum Kind: Hashable, Sendable {
+        /// A path, which may begin with `~`.
         case text
         /// A node's name.
         case name
@@ -54,6 +56,11 @@ package struct Setting: Hashable, Sendable {
 
     /// The option `--config` from the environment; the file can't name itself.
     static let fileVariable = "STRATA_CONFIG"
+    /// The variables of client commands, which a node ignores.
+    static let clientVariables: [String] = [
+        "STRATA_ENDPOINT", "STRATA_TLS", "STRATA_CA_FILE", "STRATA_CERT_FILE", "STRATA_KEY_FILE", "STRATA_USER",
+        "STRATA_PASSWORD_FILE", "STRATA_TOKEN_FILE",
+    ]
 
     package static let id = Setting(
         "id", kind: .name, standard: "stored, or made up", help: "The node's name, which is stored in its data folder.")
@@ -195,9 +202,46 @@ extension Setting {
         }
     }
 
-    /// What is wrong with a value, as one sentence that begins with the value; nil when it is usable.
+    /// What is wrong with a value in its plain form, as one sentence that begins with the value; nil when it is usable.
     package func problem(with text: String) -> String? {
-        isUsable(text) ? nil : "'\(text)' is not usable as \(flag); \(expectation) is expected"
+        isUsable(text) ? nil : "\(TypedValue.quoted(text)) is not usable as \(flag); \(expectation) is expected"
+    }
+
+    /// Converts a value as people type it to its plain form: `1s` to `1000`, `WARN` to `warning`. The plain form
+    /// converts to itself.
+    /// - Throws: what is expected, after the cause if one is known.
+    package func parse(_ typed: String) throws(InputError) -> String {
+        let text: String
+        do throws(InputError) {
+            text = try plainForm(of: typed)
+        } catch {
+            throw InputError("\(error); \(expectation) is expected")
+        }
+        guard isUsable(text) else { throw InputError("\(expectation) is expected") }
+        return text
+    }
+
+    /// The sentence that refuses a value which ``parse(_:)`` has not accepted.
+    func refusal(of typed: String, because error: InputError) -> String {
+        "\(TypedValue.quoted(typed)) is not usable as \(flag); \(error)"
+    }
+
+    private func plainForm(of typed: String) throws(InputError) -> String {
+        let text: String = TypedValue.trimmed(typed)
+        switch kind {
+        case .text: return try TypedValue.path(typed)
+        case .name, .address, .peers, .advertised: return text
+        case .faults: return TypedValue.word(text)
+        case .flag: return (try? TypedValue.flag(text)).map { "\($0)" } ?? text
+        case .word(let words): return TypedValue.choice(text, among: words) ?? text
+        case .number(_, let unit):
+            if unit == "port" { return text }
+            if unit == "milliseconds" { return String(try TypedValue.whole(text, of: .milliseconds(1))) }
+            let isRate: Bool = unit.hasSuffix(" a second") && text.lowercased().hasSuffix("/s")
+            let amount: String = isRate ? String(text.dropLast(2)) : text
+            if unit.hasPrefix("bytes") { return String(try TypedValue.bytes(amount)) }
+            return String(try TypedValue.count(amount))
+        }
     }
 
     private func isUsable(_ text: String) -> Bool {
@@ -215,10 +259,12 @@ extension Setting {
         }
     }
 
-    /// Splits a text at commas and trims spaces. A blank text has no items.
+    /// Splits a text at commas, and trims each item and both sides of its `=`. A blank text has no items. An empty item
+    /// stays, because it is often an unset variable where a peer should be.
     static func items(_ text: String) -> [String] {
-        let items = text.split(separator: ",", omittingEmptySubsequences: false).map { item in
-            String(item.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())
+        let items: [String] = text.split(separator: ",", omittingEmptySubsequences: false).map { item in
+            item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+                .map { TypedValue.trimmed(String($0)) }.joined(separator: "=")
         }
         return items == [""] ? [] : items
     }

@@ -2,6 +2,7 @@
 // name is refused with a suggestion. Each source yields one string for each setting that it has.
 import Configuration
 import Foundation
+import UserInput
 
 /// The values of one source.
 package struct SettingValues: Sendable {
@@ -55,16 +56,16 @@ extension SettingValues {
         }
         for (variable, text) in environment.sorted(by: { $0.key < $1.key })
         where variable.hasPrefix("STRATA_") && !Self.isServiceLink(variable, text) {
-            if variable == Setting.fileVariable { continue }
+            if variable == Setting.fileVariable || Setting.clientVariables.contains(variable) { continue }
             guard let setting = Setting.all.first(where: { $0.variable == variable }) else {
-                throw .configuration(
-                    "the environment variable \(variable) is not a setting; \(NearestName.hint(variable, in: known))")
+                let hint: String = NearestName.hint(variable, in: known + Setting.clientVariables)
+                throw .configuration("the environment variable \(variable) is not a setting; \(hint)")
             }
-            guard setting.problem(with: text) == nil else {
-                throw .configuration(
-                    "the environment variable \(variable) is '\(text)'; \(setting.expectation) is expected")
+            do throws(InputError) {
+                set(setting, try setting.parse(text))
+            } catch {
+                throw .configuration("the environment variable \(variable) is \(TypedValue.quoted(text)); \(error)")
             }
-            set(setting, text)
         }
         self = try resolved(calling: \.variable)
     }
@@ -90,115 +91,164 @@ extension SettingValues {
     /// "peer": {"port": 7004}}}`.
     package init(file path: String) throws(ServerError) {
         let bytes: [UInt8]
-        do {
-            let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
-            defer { try? handle.close() }
-            bytes = Array(try handle.read(upToCount: Self.fileBytesMax + 1) ?? Data())
+        do throws(InputError) {
+            bytes = try TextFile.read(path, bytesMax: Self.fileBytesMax)
         } catch {
-            let cause = (error as NSError).userInfo[NSUnderlyingErrorKey] as? NSError ?? error as NSError
-            let reason =
-                cause.domain == NSPOSIXErrorDomain
-                ? String(cString: strerror(CInt(truncatingIfNeeded: cause.code))) : cause.localizedDescription
-            throw .configuration("the configuration file \(path) can't be read: \(reason)")
+            throw .configuration("the configuration file \(error)")
         }
-        let isYAML = [".yaml", ".yml"].contains { path.lowercased().hasSuffix($0) }
+        let isYAML = [".yaml", ".yml"].contains { TypedValue.word(path).hasSuffix($0) }
         try self.init(source: "the configuration file \(path)", bytes, isYAML: isYAML)
     }
 
-    /// Reads the content of a configuration file.
+    /// Reads the content of a configuration file, in UTF-8 or UTF-16.
     package init(source: String, _ bytes: [UInt8], isYAML: Bool) throws(ServerError) {
         self.init(source: source)
-        let example = #"write {"strata": {"id": "node1", "address": ":7001"}}"#
-        guard bytes.count <= Self.fileBytesMax else {
-            throw .configuration("\(source) has more than \(Self.fileBytesMax) bytes; is it the right one?")
-        }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw .configuration("\(source) is not UTF-8; convert it")
-        }
+        let example: String =
+            isYAML
+            ? #"write strata: {id: node1, address: ":7001"}"#
+            : #"write {"strata": {"id": "node1", "address": ":7001"}}"#
+        let text: String = try Self.decode(bytes, of: source)
         let document: JSONValue
+        let lines: YAMLDocument?
         do throws(JSONFailure) {
-            document = try isYAML ? YAMLDocument(text).value() : JSONReader.read(bytes, valuesMax: YAMLSize.valuesMax)
+            (document, lines) = try Self.parse(text, isYAML: isYAML)
         } catch {
+            if isYAML, Self.isIndentedByTab(line: error.line, of: text) {
+                throw .configuration(
+                    "\(source), line \(error.line): YAML does not allow a tab here; indent with spaces")
+            }
             throw .configuration("\(source) is not \(isYAML ? "YAML" : "JSON"): \(error); \(example)")
         }
-        // Almost all JSON is valid YAML. If this parse fails, errors have no line numbers.
-        let lines = try? YAMLDocument(text)
         guard case .object(let top) = document else {
             throw .configuration("\(source) holds \(document.kind); an object is expected: \(example)")
         }
-        for field in top where field.name != "strata" {
-            let belongs = Setting.all.contains { $0.path[0] == field.name }
-            throw .configuration(
-                "\(source): '\(field.name)' is not a known key; "
-                    + (belongs
-                        ? "it belongs within \"strata\": \(example)" : NearestName.hint(field.name, in: ["strata"])))
+        for field in top {
+            let first: String = Self.path(of: [field.name])[0]
+            guard first == "strata" else {
+                let belongs: Bool = Setting.all.contains { $0.path[0] == first }
+                let hint: String =
+                    belongs ? "it belongs within \"strata\": \(example)" : NearestName.hint(first, in: ["strata"])
+                throw .configuration("\(source): \(TypedValue.quoted(field.name)) is not a known key; \(hint)")
+            }
+            if case .object = field.value { continue }
+            if field.name == "strata" {
+                throw .configuration("\(source): 'strata' is \(field.value.kind); an object is expected: \(example)")
+            }
         }
-        guard let strata = top.first?.value else {
-            throw .configuration("\(source) has no \"strata\"; \(example)")
-        }
-        guard case .object(let fields) = strata else {
-            throw .configuration("\(source): 'strata' is \(strata.kind); an object is expected: \(example)")
-        }
-        try take(fields, below: []) { path in
-            source + (lines?.line(of: ["strata"] + path).map { ", line \($0)" } ?? "")
-        }
+        guard !top.isEmpty else { throw .configuration("\(source) has no \"strata\"; \(example)") }
+        try take(top, below: []) { names in source + (lines?.line(of: names).map { ", line \($0)" } ?? "") }
         self = try resolved(calling: \.key)
     }
 
-    /// Validates and stores nested fields. `place` gives a key's source and, if known, its line for error messages.
-    private mutating func take(
-        _ fields: [JSONValue.Field], below path: [String], place: ([String]) -> String
-    ) throws(ServerError) {
-        for field in fields {
-            let path = path + [field.name]
-            let key = "strata." + path.joined(separator: ".")
-            if let setting = Setting.all.first(where: { $0.path == path }) {
-                set(setting, try text(of: field.value, for: setting, place))
-                continue
-            }
-            let below = Setting.all.filter { $0.path.count > path.count && $0.path.starts(with: path) }
-            guard !below.isEmpty else {
-                let nested = Setting.all.first { $0.name == field.name || $0.flag == "--" + field.name }
-                let example: String = (nested?.path ?? []).reversed().reduce("…") { "{\"\($1)\": \($0)}" }
-                let hint =
-                    nested.map { _ in "it is nested: \(example.dropFirst().dropLast())" }
-                    ?? NearestName.hint(key, in: Setting.all.map(\.key))
-                throw .configuration("\(place(path)): '\(key)' is not a known key; \(hint)")
-            }
-            guard case .object(let inner) = field.value else {
-                let names = below.map { "'\($0.key)'" }.joined(separator: ", ")
-                throw .configuration(
-                    "\(place(path)): '\(key)' is \(field.value.kind); an object with \(names) is expected")
-            }
-            try take(inner, below: path, place: place)
+    private static func decode(_ bytes: [UInt8], of source: String) throws(ServerError) -> String {
+        guard bytes.count <= fileBytesMax else {
+            throw .configuration("\(source) has more than \(fileBytesMax) bytes; is it the right one?")
         }
-    }
-
-    /// Checks that a JSON value suits its setting, and converts it to the text that a flag would have.
-    private func text(
-        of value: JSONValue, for setting: Setting, _ place: ([String]) -> String
-    ) throws(ServerError) -> String {
-        let text: String?
-        switch (setting.kind, value) {
-        case (.number, .number(let digits)): text = digits
-        case (.flag, .bool(let flag)): text = "\(flag)"
-        case (.peers, .array(let items)), (.advertised, .array(let items)), (.faults, .array(let items)):
-            text = Self.joined(items)
-        case (_, .string(let bytes)): text = String(decoding: bytes, as: UTF8.self)
-        default: text = nil
+        let decoded: [UInt8]
+        do throws(InputError) {
+            decoded = try TextFile.decode(bytes)
+        } catch {
+            throw .configuration("\(source) can't be read: \(error)")
         }
-        guard let text, setting.problem(with: text) == nil else {
-            throw .configuration(
-                "\(place(setting.path)): '\(setting.key)' is \(value.kind); \(setting.expectation) is expected"
-                    + (value == .null ? ", or no such key for the default" : ""))
+        guard let text: String = String(validating: decoded, as: UTF8.self) else {
+            throw .configuration("\(source) is not UTF-8; convert it")
         }
         return text
     }
 
-    /// Joins the items with commas. Returns nil unless each is a non-empty string without a comma.
+    /// Returns the document, and the lines of its keys if they are known.
+    private static func parse(_ text: String, isYAML: Bool) throws(JSONFailure) -> (JSONValue, YAMLDocument?) {
+        if isYAML {
+            let document: YAMLDocument = try YAMLDocument(text)
+            return (try document.value(), document)
+        }
+        // Almost all JSON is valid YAML. If that parse fails, errors have no line numbers.
+        return (try JSONReader.read(Array(text.utf8), valuesMax: YAMLSize.valuesMax), try? YAMLDocument(text))
+    }
+
+    private static func isIndentedByTab(line: Int, of text: String) -> Bool {
+        var current: Int = 1
+        for byte in text.utf8 {
+            if current == line, byte != UInt8(ascii: " ") { return byte == UInt8(ascii: "\t") }
+            if byte == UInt8(ascii: "\n") { current += 1 }
+        }
+        return false
+    }
+
+    /// Splits nested names at their dots, so that `log.level` means `level` within `log`. No key has many parts.
+    private static func path(of names: [String]) -> [String] {
+        names.flatMap { (name: String) -> [String] in
+            name.split(separator: ".", maxSplits: 8, omittingEmptySubsequences: false).map { String($0) }
+        }
+    }
+
+    /// Validates and stores nested fields.
+    /// - Parameters:
+    ///   - parents: the names above the fields, as they are written in the file.
+    ///   - place: gives a key's source and, if known, its line for error messages.
+    private mutating func take(
+        _ fields: [JSONValue.Field], below parents: [String], place: ([String]) -> String
+    ) throws(ServerError) {
+        for field in fields {
+            let names: [String] = parents + [field.name]
+            let path: [String] = Array(Self.path(of: names).dropFirst())
+            let key: String = names.joined(separator: ".")
+            let subject: String = "\(place(names)): \(TypedValue.quoted(key))"
+            if let setting = Setting.all.first(where: { $0.path == path }) {
+                guard texts[setting] == nil else { throw .configuration("\(subject) appears twice; give it once") }
+                set(setting, try Self.text(of: field.value, for: setting, subject: subject))
+                continue
+            }
+            let below = Setting.all.filter { $0.path.count > path.count && $0.path.starts(with: path) }
+            guard !below.isEmpty else {
+                let nested = Setting.all.first { $0.path.count > 1 && $0.flag == "--" + field.name }
+                let example: String = (nested?.path ?? []).reversed().reduce("…") { "{\"\($1)\": \($0)}" }
+                let hint =
+                    nested.map { _ in "it is nested: \(example.dropFirst().dropLast())" }
+                    ?? NearestName.hint(key, in: Setting.all.map(\.key))
+                throw .configuration("\(subject) is not a known key; \(hint)")
+            }
+            guard case .object(let inner) = field.value else {
+                let keys: String = below.map { "'\($0.key)'" }.joined(separator: ", ")
+                throw .configuration("\(subject) is \(field.value.kind); an object with \(keys) is expected")
+            }
+            try take(inner, below: names, place: place)
+        }
+    }
+
+    /// Checks that a JSON value suits its setting, and converts it to the setting's plain form.
+    /// - Parameter subject: the place and the key, for the error message.
+    private static func text(of value: JSONValue, for setting: Setting, subject: String) throws(ServerError) -> String {
+        let typed: String?
+        switch (setting.kind, value) {
+        case (_, .number(let digits)): typed = digits
+        case (.flag, .bool(let flag)), (.word, .bool(let flag)): typed = "\(flag)"
+        case (.peers, .array(let items)), (.advertised, .array(let items)), (.faults, .array(let items)):
+            typed = joined(items)
+        case (_, .string(let bytes)): typed = String(decoding: bytes, as: UTF8.self)
+        default: typed = nil
+        }
+        guard let typed else {
+            let tilde: String = setting.kind == .text ? " (YAML reads a ~ alone as null)" : ""
+            throw .configuration(
+                "\(subject) is \(value.kind); \(setting.expectation) is expected"
+                    + (value == .null ? ", or no such key for the default\(tilde)" : ""))
+        }
+        do throws(InputError) {
+            return try setting.parse(typed)
+        } catch {
+            throw .configuration("\(subject) is \(value.kind); \(error)")
+        }
+    }
+
+    /// Joins the items with commas. Returns nil unless each is a number, or a non-empty string without a comma.
     private static func joined(_ items: [JSONValue]) -> String? {
         var texts: [String] = []
         for item in items {
+            if case .number(let digits) = item {
+                texts.append(digits)
+                continue
+            }
             guard case .string(let bytes) = item, !bytes.contains(UInt8(ascii: ",")), !bytes.isEmpty else { return nil }
             texts.append(String(decoding: bytes, as: UTF8.self))
         }
