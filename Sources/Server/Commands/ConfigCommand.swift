@@ -2,7 +2,11 @@
 // reference page. It starts nothing, creates no folder, and never prints a secret.
 package import ArgumentParser
 import Base
+import Foundation
+import FrontEndKit
+import PosixIO
 import ServerConfig
+import StrataNode
 
 package struct ConfigCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -43,8 +47,63 @@ package struct ConfigCommand: AsyncParsableCommand {
 
         func run() async throws {
             let values = try SettingValues(file: file)
-            try EffectiveSettings([values]).configuration().checkExposure()
+            try Self.check(EffectiveSettings([values]).configuration())
             StandardOutput.write("\(file) is right: \(values.texts.count) of \(Setting.all.count) settings are given")
+        }
+
+        /// Makes the checks of a starting node. A port may be in use, because the node may be running.
+        static func check(_ node: ServerConfiguration) throws {
+            try node.checkExposure()
+            var name: String? = node.id
+            if let tls: TLSSettings = node.tls {
+                let missing: [String] = [tls.certificate, tls.key, tls.authority].filter { access($0, F_OK) != 0 }
+                guard missing.isEmpty else {
+                    throw ServerError.configuration("TLS files can't be found: \(missing.joined(separator: ", "))")
+                }
+                name = try NodeCertificates(tls, node: node.id).current.node
+            }
+            try node.checkListeners(mayBeInUse: true)
+            try checkDataFolder(of: node, named: name)
+            if let file: String = node.traceFile { try checkOutput(file, of: .traceFile, data: node.data) }
+            if let file: String = node.access.auditFile { try checkOutput(file, of: .auditFile, data: node.data) }
+        }
+
+        private static func checkDataFolder(of node: ServerConfiguration, named name: String?) throws(ServerError) {
+            var existing: String = node.data
+            while access(existing, F_OK) != 0, existing != ".", existing != "/" { existing = folder(of: existing) }
+            guard access(existing + "/", W_OK | X_OK) == 0 else {
+                throw .dataFolder(node.data, "\(existing) is not a folder in which this user can write")
+            }
+            let disk: PosixFileSystem = PosixFileSystem()
+            if let name, let owner: String = DataFolder.storedName(in: node.data, fileSystem: disk), owner != name {
+                throw .dataFolder(node.data, "it belongs to the node \(owner), not to \(name)")
+            }
+            if node.access.isOffByDefault, StoredUsers.exist(in: node.data, fileSystem: disk) {
+                throw AccessSettings.usersWouldBeIgnored
+            }
+        }
+
+        /// Throws unless the node can write a file. The node makes its data folder first, with the folders above it.
+        private static func checkOutput(_ file: String, of setting: Setting, data: String) throws(ServerError) {
+            let parent: String = folder(of: file)
+            let isWritable: Bool
+            if access(file, F_OK) == 0 {
+                isWritable = access(file, W_OK) == 0 && access(file + "/", F_OK) != 0
+            } else if access(parent, F_OK) == 0 {
+                isWritable = access(parent + "/", W_OK | X_OK) == 0
+            } else {
+                let made: [String] = URL(fileURLWithPath: data).standardized.pathComponents + ["node"]
+                isWritable = made.starts(with: URL(fileURLWithPath: parent).standardized.pathComponents)
+            }
+            if isWritable { return }
+            throw .configuration("\(setting.flag) \(file) can't be written; name a file in a folder that exists")
+        }
+
+        /// The folder that holds a path.
+        private static func folder(of path: String) -> String {
+            let parents: ArraySlice<Substring> = path.split(separator: "/").dropLast()
+            let folder: String = (path.hasPrefix("/") ? "/" : "") + parents.joined(separator: "/")
+            return folder.isEmpty ? "." : folder
         }
     }
 

@@ -15,7 +15,9 @@ package enum ConfigurationReference {
 
         - `Server config show` takes the same flags, environment and file as the node and prints each value and where it
           comes from.
-        - `Server config check FILE` says whether a node would take the file.
+        - `Server config check FILE` says whether a node would take the file. It also checks the certificates, the
+          listeners' addresses, the data folder, and the audit and trace files, so run it on the node's machine as the
+          node's user. A port may be in use.
         - A node reads its file again on `SIGHUP`. Settings marked *reload* change at once; for the others the log says
           that they wait for a restart. A file that is wrong by then changes nothing, and the log says why.
 

@@ -133,7 +133,8 @@ extension ListenAddress {
 
     /// Throws if a listener can't be bound here: the host doesn't resolve or is another machine, or the port is in use
     /// or not allowed. Binds a socket briefly, and may block on the resolver.
-    func checkListener(_ listener: String, option: String) throws(CommandError) {
+    /// - Parameter mayBeInUse: accepts a port that another process holds.
+    func checkListener(_ listener: String, option: String, mayBeInUse: Bool = false) throws(CommandError) {
         let failure = withSocket(SOCK_STREAM) { socket, address -> Int32 in
             var isReused: Int32 = 1
             setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<Int32>.size))
@@ -142,9 +143,19 @@ extension ListenAddress {
         guard let failure else {
             throw unusable(by: listener, because: "the name '\(host)' can't be resolved", option: option)
         }
-        if failure != 0 {
+        if failure != 0, !(mayBeInUse && failure == EADDRINUSE) {
             throw unusable(by: listener, because: String(cString: strerror(failure)), option: option)
         }
+    }
+
+    /// Whether two listeners would ask for the same port of one address. May block on the resolver.
+    func overlaps(_ other: ListenAddress) -> Bool {
+        guard port == other.port, port != 0 else { return false }
+        let hosts: [String] = [host, other.host].map { (name: String) -> String in
+            (try? SocketAddress.makeAddressResolvingHost(name, port: port).ipAddress) ?? name
+        }
+        let isIPv4: Bool = hosts.allSatisfy { !$0.utf8.contains(UInt8(ascii: ":")) }
+        return hosts[0] == hosts[1] || isIPv4 && hosts.contains("0.0.0.0")
     }
 
     /// Runs `body` with a new socket and the host's first address; nil if either can't be obtained.

@@ -192,6 +192,11 @@ package final class DataFolder: Sendable {
         return nil
     }
 
+    /// Returns the name of the node that owns a folder; nil if the folder has no readable identity.
+    package static func storedName(in path: String, fileSystem: any FileSystem) -> String? {
+        try? storedIdentity(in: path, fileSystem).name
+    }
+
     /// Returns the number of voters in the stored membership; 1 if the folder belongs to no cluster.
     /// - Throws: `ServerError` if the identity is missing or damaged, because only it proves that a node is alone.
     package static func storedVoters(in path: String, fileSystem: any FileSystem) throws -> Int {

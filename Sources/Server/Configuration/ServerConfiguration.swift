@@ -216,12 +216,26 @@ extension ServerConfiguration {
 
     /// Throws if a listener can't be bound. Runs before the node creates anything. Checks the peer port only if it is
     /// fixed and peers are configured.
-    package func checkListeners() throws(CommandError) {
-        try address.checkListener("gRPC", option: "--address")
-        try http?.checkListener("HTTP", option: "--http")
-        try resp?.checkListener("RESP", option: "--resp")
-        if peerPort != 0, !peers.isEmpty {
-            try ListenAddress(host: address.host, port: peerPort).checkListener("peer", option: "--peer-port")
+    /// - Parameter mayBeInUse: accepts ports that are held, as they are while the node runs.
+    package func checkListeners(mayBeInUse: Bool = false) throws(CommandError) {
+        let peer: ListenAddress? =
+            peerPort != 0 && !peers.isEmpty ? ListenAddress(host: address.host, port: peerPort) : nil
+        let listeners: [(name: String, option: String, address: ListenAddress?)] = [
+            ("gRPC", "--address", address), ("HTTP", "--http", http), ("RESP", "--resp", resp),
+            ("peer", "--peer-port", peer),
+        ]
+        var taken: [(name: String, address: ListenAddress)] = []
+        for (name, option, bound) in listeners {
+            guard let bound else { continue }
+            try bound.checkListener(name, option: option, mayBeInUse: mayBeInUse)
+            // Only the framed transport opens the peer port.
+            if name == "peer", runtimeOptions.transport != .tcp { continue }
+            if let other: String = taken.first(where: { $0.address.overlaps(bound) })?.name {
+                throw .failed(
+                    "the \(name) listener can't use \(bound): the \(other) listener has that port; "
+                        + "give another address with \(option)")
+            }
+            taken.append((name, bound))
         }
     }
 
