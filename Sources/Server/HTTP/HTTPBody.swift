@@ -8,6 +8,7 @@ import KeyValue
 import Logging
 package import NIOCore
 import ServerConfig
+import UserInput
 
 /// The context of a request: its channel and its caller.
 package struct HTTPRequestContext: RequestContext {
@@ -59,19 +60,42 @@ package struct HTTPBody {
                 return .failure(error)
             }
         }
+        let document: JSONValue
         switch read {
-        case .failure(let failure): throw HTTPProblem.badRequest("the body is not JSON (\(failure)); send \(example)")
-        case .success(.object(let fields)): self.fields = fields
-        case .success(let other):
-            throw HTTPProblem.badRequest("the body must be a JSON object, not \(other.kind); send \(example)")
+        case .success(let value): document = value
+        case .failure(let failure): document = try Self.decodeAndRead(body, after: failure, example: example)
         }
+        guard case .object(let fields) = document else {
+            throw HTTPProblem.badRequest("the body must be a JSON object, not \(document.kind); send \(example)")
+        }
+        self.fields = fields
         self.example = example
         if let unknown = fields.first(where: { !known.contains($0.name) }) {
             throw HTTPProblem.badRequest(
-                "the field '\(unknown.name)' is not known here; \(NearestName.hint(unknown.name, in: known))")
+                "the field \(TypedValue.quoted(unknown.name)) is not known here; "
+                    + NearestName.hint(unknown.name, in: known))
         }
         if let name = query?.names.first(where: { value($0) != nil }) {
             throw HTTPProblem.badRequest("'\(name)' appears twice, in the query and in the body; give it once")
+        }
+    }
+
+    /// Parses a body that has a byte order mark or is UTF-16. It runs only after `failure`, so other bodies pay nothing.
+    private static func decodeAndRead(
+        _ body: ByteBuffer, after failure: JSONFailure, example: String
+    ) throws(HTTPProblem) -> JSONValue {
+        let bytes: [UInt8] = body.withUnsafeReadableBytes { [UInt8]($0) }
+        let text: [UInt8]
+        do throws(InputError) {
+            text = try TextFile.decode(bytes)
+        } catch {
+            throw .badRequest("the body is not JSON (\(error)); send \(example)")
+        }
+        guard text != bytes else { throw .badRequest("the body is not JSON (\(failure)); send \(example)") }
+        do throws(JSONFailure) {
+            return try JSONReader.read(text, valuesMax: valuesMax)
+        } catch {
+            throw .badRequest("the body is not JSON (\(error)); send \(example)")
         }
     }
 

@@ -21,6 +21,7 @@ import HTTPTypes
 import KeyValue
 import NIOCore
 import ServerConfig
+import UserInput
 
 /// One operation on keys, with its path and its methods.
 enum KeyRoute: CaseIterable {
@@ -160,14 +161,16 @@ extension KeyRoute {
         case "stale"?:
             guard let staleness else { return .stale }
             guard let milliseconds = UInt32(staleness), milliseconds > 0 else {
-                throw .badRequest("'\(staleness)' is not a valid maxStaleness; give milliseconds, such as 500")
+                throw .badRequest(
+                    "\(TypedValue.quoted(staleness)) is not a valid maxStaleness; give milliseconds, such as 500")
             }
             return .bounded(milliseconds: milliseconds)
         case nil, "linearizable"?, "lease"?:
             if staleness != nil { throw .badRequest("'maxStaleness' goes with consistency=stale only") }
             return word == "lease" ? .lease : .linearizable
         case let other?:
-            throw .badRequest("'\(other)' is not a consistency level; use linearizable, lease or stale")
+            throw .badRequest(
+                "\(TypedValue.quoted(other)) is not a consistency level; use linearizable, lease or stale")
         }
     }
 
@@ -185,7 +188,7 @@ extension KeyRoute {
         var by: Int64 = 1
         if let text = query.word("by") {
             guard let number = Int64(text) else {
-                throw .badRequest("the parameter 'by' must be a number of 64 bits, not '\(text)'")
+                throw .badRequest("the parameter 'by' must be a number of 64 bits, not \(TypedValue.quoted(text))")
             }
             by = number
         }

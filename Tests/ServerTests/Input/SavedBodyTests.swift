@@ -1,0 +1,15 @@
+// A request's body may come from a file that a Windows program has saved.
+import NIOCore
+import SuiteTraits
+import Testing
+
+@testable import HTTPFrontEnd
+
+@Suite(.shared) struct SavedBodyTests {
+    @Test(arguments: SavedText.allCases) func everyEncodingIsRead(saved: SavedText) throws {
+        let bytes = ByteBuffer(bytes: saved.bytes("{\"key\":\"name\",\"value\":\"é\"}\r\n"))
+        let body = try HTTPBody(bytes, known: ["key", "value"], example: "", beside: nil, isOptional: false)
+        #expect(try body.word("key") == "name")
+        #expect(try body.word("value") == "é")
+    }
+}
