@@ -2,12 +2,15 @@
 // the check of the server's certificate or of its name.
 package import NIOCore
 package import NIOSSL
+internal import UserInput
 
 /// The certificates of a client that speaks TLS. Several clients can share one value.
 public struct ClientTLS: Hashable, Sendable {
     /// How long a closing connection waits for the server's last message. The calls on a dead connection fail only
     /// after this wait.
     private static let shutdownTimeout = TimeAmount.milliseconds(100)
+    /// The size of one PEM file. A system's whole bundle of authorities is far smaller.
+    private static let fileBytesMax: Int = 16 * 1024 * 1024
 
     /// The same settings for protocols other than gRPC.
     package let configuration: TLSConfiguration
@@ -28,7 +31,8 @@ public struct ClientTLS: Hashable, Sendable {
         if let authorityFile { configuration.trustRoots = .certificates(try Self.certificates(in: authorityFile)) }
         if let certificateFile, let keyFile {
             configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }
-            guard let key = try? NIOSSLPrivateKey(file: keyFile, format: .pem) else {
+            guard let text: [UInt8] = Self.text(of: keyFile), let key = try? NIOSSLPrivateKey(bytes: text, format: .pem)
+            else {
                 throw ClientError(.invalid, "no private key can be read from \(keyFile); give an unencrypted PEM file")
             }
             configuration.privateKey = .privateKey(key)
@@ -50,8 +54,16 @@ public struct ClientTLS: Hashable, Sendable {
         self.context = context
     }
 
+    /// The text of a PEM file; nil if it is empty or can't be read.
+    private static func text(of file: String) -> [UInt8]? {
+        guard let text: [UInt8] = try? TextFile.read(file, bytesMax: fileBytesMax), !text.isEmpty else { return nil }
+        return text
+    }
+
     private static func certificates(in file: String) throws(ClientError) -> [NIOSSLCertificate] {
-        guard let certificates = try? NIOSSLCertificate.fromPEMFile(file), !certificates.isEmpty else {
+        guard let text: [UInt8] = Self.text(of: file), let certificates = try? NIOSSLCertificate.fromPEMBytes(text),
+            !certificates.isEmpty
+        else {
             throw ClientError(.invalid, "no certificate can be read from \(file); give a PEM file")
         }
         return certificates

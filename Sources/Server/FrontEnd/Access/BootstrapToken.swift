@@ -9,6 +9,7 @@ import ServerConfig
 import ServiceLifecycle
 import Synchronization
 import SystemPackage
+import UserInput
 
 /// Checks the bootstrap token of this node. As a service it looks after the token's file.
 package final class BootstrapToken: Service {
@@ -103,10 +104,12 @@ package final class BootstrapToken: Service {
         // A pipe without a writer must not keep the thread, and with it the node's shutdown.
         let file = try FileDescriptor.open(path, .readOnly, options: [.closeOnExec, .nonBlocking])
         defer { try? file.close() }
-        var bytes = [UInt8](repeating: 0, count: bytesAllowed.upperBound + 1)
+        // Room for a byte order mark and one character too many, in UTF-16.
+        var bytes = [UInt8](repeating: 0, count: 2 * (bytesAllowed.upperBound + 2))
         // Unsafe: read(2) takes a pointer, which does not outlive the call.
         let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0) }
-        let line = bytes[..<count].prefix { !"\r\n".utf8.contains($0) }
+        var stream: TextStream = TextStream()
+        let line: ArraySlice<UInt8> = try stream.append(Array(bytes[..<count])).prefix { !"\r\n".utf8.contains($0) }
         guard bytesAllowed.contains(line.count) else {
             throw ServerError.configuration(
                 "its first line must have \(bytesAllowed.lowerBound) to \(bytesAllowed.upperBound) bytes")

@@ -7,6 +7,7 @@ import NIOCore
 package import NIOSSL
 import ServerConfig
 import SwiftASN1
+import UserInput
 import X509
 
 /// The content of a node's three PEM files.
@@ -37,7 +38,14 @@ package struct CertificateFiles: Equatable, Sendable {
         guard let data = try? handle.read(upToCount: fileBytesMax + 1), (1...fileBytesMax).contains(data.count) else {
             throw .configuration("\(setting.flag) \(path) is not a file of 1 to \(fileBytesMax) bytes; give a PEM file")
         }
-        return Array(data)
+        let text: [UInt8]
+        do throws(InputError) {
+            text = try TextFile.decode(Array(data))
+        } catch {
+            throw .configuration("\(setting.flag) \(path) can't be read: \(error)")
+        }
+        guard !text.isEmpty else { throw .configuration("\(setting.flag) \(path) is empty; give a PEM file") }
+        return text
     }
 }
 
