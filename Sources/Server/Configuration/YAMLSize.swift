@@ -42,22 +42,21 @@ struct YAMLSize {
             switch event.type {
             case YAML_STREAM_END_EVENT, YAML_NO_EVENT: return nil
             case YAML_SCALAR_EVENT:
-                let size: YAMLSize = YAMLSize(values: 1, bytes: event.data.scalar.length)
+                let size: YAMLSize = YAMLSize(values: 1, bytes: event.data.scalar.length + tagBytes(of: event))
                 if let anchor: String = name(event.data.scalar.anchor) { anchors[anchor] = size }
                 total.add(size)
             case YAML_ALIAS_EVENT: total.add(anchors[name(event.data.alias.anchor) ?? ""] ?? YAMLSize(values: 1))
             case YAML_SEQUENCE_START_EVENT:
                 parents.append((name(event.data.sequence_start.anchor), total))
-                total.values += 1
+                total.add(YAMLSize(values: 1, bytes: tagBytes(of: event)))
             case YAML_MAPPING_START_EVENT:
                 parents.append((name(event.data.mapping_start.anchor), total))
-                total.values += 1
+                total.add(YAMLSize(values: 1, bytes: tagBytes(of: event)))
             case YAML_SEQUENCE_END_EVENT, YAML_MAPPING_END_EVENT:
-                guard let (anchor, before) = parents.popLast(), let anchor else { break }
+                guard let (label, before) = parents.popLast(), let anchor: String = label else { break }
                 anchors[anchor] = YAMLSize(values: total.values - before.values, bytes: total.bytes - before.bytes)
             default: break
             }
-            total.bytes += tagBytes(of: event)
             if let what: String = total.problem(atDepth: parents.count) {
                 return JSONFailure(what: what, line: event.start_mark.line + 1, column: event.start_mark.column + 1)
             }

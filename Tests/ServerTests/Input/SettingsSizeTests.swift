@@ -31,7 +31,8 @@ import Testing
     }
 
     @Test func deepNesting() {
-        #expect(refusal(String(repeating: "[", count: 500_000)).contains("more than 32 levels"))
+        #expect(refusal(String(repeating: "[", count: 100) + String(repeating: "]", count: 100)).contains("32 levels"))
+        #expect(refusal(String(repeating: "[", count: 500_000)).contains("is not YAML"))
     }
 
     @Test func aFewAliasesWork() throws {
