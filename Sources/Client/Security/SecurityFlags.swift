@@ -50,7 +50,7 @@ extension SecurityFlags {
         return options
     }
 
-    /// The first line of a file, which may be a pipe. A byte order mark is dropped and UTF-16 becomes UTF-8; the bytes of
+    /// The first line of a file, which may be a pipe. A byte order mark is dropped and UTF-16 becomes UTF-8. Bytes in
     /// any other encoding stay.
     package static func secret(in file: String) throws(ClientError) -> [UInt8] {
         let line: [UInt8]
@@ -76,8 +76,8 @@ package struct SecuritySettings: SecurityFlags {
     package private(set) var passwordFile: String?
     package private(set) var tokenFile: String?
 
-    /// A flag goes before its variable. If flags choose a password, a token or a certificate, the variables of the other
-    /// two are ignored, so that the command never signs in as somebody else. An empty variable counts as unset.
+    /// A flag goes before its variable. If flags choose a password, a token or a certificate, the variables of the
+    /// other two are ignored, so that the command never signs in as somebody else. An empty variable counts as unset.
     package init(_ flags: some SecurityFlags, environment: [String: String]) throws(ClientError) {
         func variable(_ name: String) -> String? {
             environment[name].flatMap { TypedValue.trimmed($0).isEmpty ? nil : $0 }

@@ -2,6 +2,7 @@
 // reference page. It starts nothing, creates no folder, and never prints a secret.
 package import ArgumentParser
 import Base
+import FileIO
 import Foundation
 import FrontEndKit
 import PosixIO

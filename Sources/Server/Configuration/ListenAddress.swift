@@ -57,8 +57,9 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
         }
         guard let colon = bytes.lastIndex(of: UInt8(ascii: ":")) else {
             guard bytes.allSatisfy(Self.isDigit) else {
+                let host: String = bytes.count <= 64 ? text : "localhost"
                 throw .usage(
-                    "\(TypedValue.quoted(text)) has no port; write host:port, for example \(bytes.count <= 64 ? text : "localhost"):7001"
+                    "\(TypedValue.quoted(text)) has no port; write host:port, for example \(host):7001"
                 )
             }
             self.init(host: Self.loopback, port: try Self.port(bytes[...], of: text))

@@ -80,7 +80,7 @@ package struct HTTPBody {
         }
     }
 
-    /// Parses a body that has a byte order mark or is UTF-16. It runs only after `failure`, so other bodies pay nothing.
+    /// Parses a body that has a byte order mark or is UTF-16. It runs after `failure`, so other bodies pay nothing.
     private static func decodeAndRead(
         _ body: ByteBuffer, after failure: JSONFailure, example: String
     ) throws(HTTPProblem) -> JSONValue {
