@@ -4,6 +4,7 @@ import SuiteTraits
 import TestSupport
 import Testing
 
+@testable import ServerCommands
 @testable import ServerConfig
 
 @Suite(.exclusive) struct StandardInputTests {
