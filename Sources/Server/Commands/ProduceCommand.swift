@@ -35,7 +35,9 @@ package struct ProduceCommand: AsyncParsableCommand {
     @Option(parsing: .unconditional, help: "The key of all messages.")
     var key: String?
 
-    @Option(parsing: .unconditional, help: "Each message is KEY, this text, VALUE; one without the text has no key.")
+    @Option(
+        parsing: .unconditional,
+        help: "Each message is KEY, this text, VALUE; one without the text has no key. \\t stands for a tab.")
     var keySeparator: String?
 
     @Option(
@@ -50,6 +52,9 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     @Option(help: "What to wait for: none, leader or quorum.")
     var acks: AcksArgument = .quorum
+
+    @Flag(help: "Keep the bytes of the lines: a byte order mark, UTF-16, and a carriage return at the end.")
+    var raw: Bool = false
 
     @Flag(help: "Don't print where messages landed.")
     var quiet = false
@@ -81,14 +86,16 @@ package struct ProduceCommand: AsyncParsableCommand {
                     group.addTask { try await report.run() }
                     group.addTask {
                         defer { report.finish() }
+                        var separator: KeySeparator? = keySeparator.map { KeySeparator($0) }
                         if let lines {
                             while let more = try await lines.nextLines() {
-                                try await send(more, producer, client, report)
+                                try await send(more, &separator, producer, client, report)
                             }
                         } else {
                             let messages = message.map { Array($0.utf8) }
-                            for _ in 0..<count { try await send(messages, producer, client, report) }
+                            for _ in 0..<count { try await send(messages, &separator, producer, client, report) }
                         }
+                        if let warning = separator?.warning { StandardError.write(line: warning) }
                     }
                     // The first failure ends the other task too.
                     while try await group.next() != nil {}
@@ -99,27 +106,28 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     /// Opens the input. Returns nil if the messages are given on the command line.
     private func input() throws(CommandError) -> StandardInput? {
-        guard let file else { return message.isEmpty ? StandardInput() : nil }
+        guard let file else { return message.isEmpty ? StandardInput(isRaw: raw) : nil }
         let descriptor = open(file, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             throw .failed("\(file) can't be read: \(String(cString: strerror(errno)).lowercased())")
         }
-        return StandardInput(descriptor: descriptor, name: file)
+        return StandardInput(descriptor: descriptor, name: file, isRaw: raw)
     }
 
     private func send(
-        _ messages: [[UInt8]], _ producer: Producer, _ client: StrataClient, _ report: ProduceReport
+        _ messages: [[UInt8]], _ separator: inout KeySeparator?, _ producer: Producer, _ client: StrataClient,
+        _ report: ProduceReport
     ) async throws {
         for message in messages {
             try await report.waitForRoom()
-            report.add(try await enqueue(record(message), producer, client))
+            let place: Range<Int>? = separator?.find(in: message)
+            report.add(try await enqueue(record(message, separatedAt: place), producer, client))
         }
     }
 
-    private func record(_ message: [UInt8]) -> OutgoingRecord {
+    private func record(_ message: [UInt8], separatedAt place: Range<Int>?) -> OutgoingRecord {
         let headers = header.map(\.header)
-        let separator = keySeparator.map { Array($0.utf8) }
-        if let separator, let place = message.firstRange(of: separator) {
+        if let place {
             return OutgoingRecord(
                 key: Array(message[..<place.lowerBound]), value: Array(message[place.upperBound...]), headers: headers)
         }

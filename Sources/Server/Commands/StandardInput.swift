@@ -3,6 +3,7 @@ import Dispatch
 import Glibc
 import ServerConfig
 import Synchronization
+import UserInput
 
 /// Lines from standard input.
 ///
@@ -22,42 +23,69 @@ package actor StandardInput {
     private let descriptor: Int32
     private let name: String
     private let queue = DispatchQueue(label: "standard input")
+    /// Nil if the bytes stay as they are.
+    private var text: TextStream?
     private var partial: [UInt8] = []
     private var isAtEnd = false
 
-    /// `name` identifies the input in error messages.
-    package init(descriptor: Int32 = STDIN_FILENO, name: String = "standard input") {
+    /// - Parameters:
+    ///   - name: identifies the input in error messages.
+    ///   - isRaw: keeps a byte order mark, UTF-16, and the carriage return before a line feed.
+    package init(descriptor: Int32 = STDIN_FILENO, name: String = "standard input", isRaw: Bool = false) {
         self.descriptor = descriptor
         self.name = name
+        text = isRaw ? nil : TextStream()
     }
 
-    /// The lines that one read completes, without their line feeds: many from a file, one from a keyboard; nil at the
+    /// The lines that one read completes, without their line ends: many from a file, one from a keyboard; nil at the
     /// end.
-    /// - Throws: `CommandError` when a line is too long, or reading fails.
+    /// - Throws: `CommandError` when a line is too long, the text is malformed, or reading fails.
     package func nextLines() async throws -> [[UInt8]]? {
         while !isAtEnd {
-            let received = try await read()
-            guard !received.isEmpty else {
-                isAtEnd = true
-                defer { partial = [] }
-                return partial.isEmpty ? nil : [partial]
+            let received: [UInt8] = try await read()
+            isAtEnd = received.isEmpty
+            var lines: [[UInt8]] = split(try decode(received))
+            if isAtEnd, !partial.isEmpty {
+                lines.append(partial)
+                partial = []
             }
-            var lines: [[UInt8]] = []
-            for chunk in received.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
-                // Every part but the first follows a line feed.
-                if chunk.startIndex != received.startIndex {
-                    lines.append(partial)
-                    partial = []
-                }
-                partial += chunk
-                guard partial.count <= Self.lineBytesMax else {
-                    throw CommandError.failed(
-                        "a line of \(name) has more than \(Self.lineBytesMax) bytes; send shorter records")
-                }
+            // An unfinished line may have the carriage return of its line end already.
+            let slack: Int = text != nil && partial.last == UInt8(ascii: "\r") ? 1 : 0
+            guard partial.count - slack <= Self.lineBytesMax, lines.allSatisfy({ $0.count <= Self.lineBytesMax })
+            else {
+                throw CommandError.failed(
+                    "a line of \(name) has more than \(Self.lineBytesMax) bytes; send shorter records")
             }
             if !lines.isEmpty { return lines }
         }
         return nil
+    }
+
+    /// Converts the next bytes to UTF-8. No bytes mean the end of the input.
+    private func decode(_ bytes: [UInt8]) throws -> [UInt8] {
+        guard var stream = text else { return bytes }
+        defer { text = stream }
+        do {
+            if bytes.isEmpty { return try stream.finish() }
+            return try stream.append(bytes)
+        } catch {
+            throw CommandError.failed("\(name): \(error); --raw sends the bytes as they are")
+        }
+    }
+
+    /// Returns the lines that the bytes complete, and keeps the rest.
+    private func split(_ bytes: [UInt8]) -> [[UInt8]] {
+        var lines: [[UInt8]] = []
+        for chunk in bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
+            // Every part but the first follows a line feed.
+            if chunk.startIndex != bytes.startIndex {
+                if text != nil, partial.last == UInt8(ascii: "\r") { partial.removeLast() }
+                lines.append(partial)
+                partial = []
+            }
+            partial += chunk
+        }
+        return lines
     }
 
     /// Ends within a moment when the task is cancelled, whatever the other end does.
