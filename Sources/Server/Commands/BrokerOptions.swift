@@ -2,6 +2,7 @@
 import ArgumentParser
 import ServerConfig
 package import StrataClient
+import UserInput
 
 /// The broker to talk to.
 struct BrokerOptions: ParsableArguments {
@@ -119,6 +120,8 @@ enum AcksArgument: String, ExpressibleByArgument, CaseIterable {
         case .quorum: .quorum
         }
     }
+
+    init?(argument: String) { self.init(typed: argument) }
 }
 
 /// The `--partition` argument. As with other brokers, -1 means no particular partition: the partitioner's choice when

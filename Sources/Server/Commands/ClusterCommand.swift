@@ -5,6 +5,7 @@ import Base
 import Foundation
 import FrontEndKit
 import ServerConfig
+import UserInput
 
 package struct ClusterCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -75,8 +76,8 @@ package struct ClusterCommand: AsyncParsableCommand {
         @OptionGroup var options: Options
         @Argument(help: "The node's --id.")
         var name: String
-        @Option(help: "voter, or learner for a node that only follows.")
-        var role = "voter"
+        @Option(help: "voter, or learner for a node that only follows.", transform: TypedValue.word)
+        var role: String = "voter"
 
         func run() async throws {
             _ = try await options.change("POST", "/cluster/members", MemberRequest(name: name, role: role))

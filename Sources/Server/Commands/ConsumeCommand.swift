@@ -1,7 +1,9 @@
 // `Server consume`: prints the records of all or some partitions of a topic. It stops when interrupted, after
 // `--max-messages`, or at the end with `--exit-at-end`. A failure must never look like complete output.
 package import ArgumentParser
+import ServerConfig
 import StrataClient
+import UserInput
 
 /// Prints the messages of a topic.
 package struct ConsumeCommand: AsyncParsableCommand {
@@ -28,7 +30,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
     var offset: UInt64?
 
     @Option(
-        help: "Begin with the first message of this time or later: 2026-01-31T12:00:00Z, or milliseconds since 1970.")
+        help: "Begin with the first message of this time or later: 2026-01-31, 2026-01-31T12:00:00Z, or ms since 1970.")
     var timestamp: TimestampArgument?
 
     @Option(
@@ -44,7 +46,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
     @Flag(help: "End after the last message instead of waiting for more.")
     var exitAtEnd = false
 
-    @Option(parsing: .unconditional, help: "End after this many messages.")
+    @Option(parsing: .unconditional, help: "End after this many messages.", transform: TypedOption.count)
     var maxMessages: UInt64?
 
     @Option(
@@ -74,6 +76,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
     package func run() async throws {
         let wanted = maxMessages ?? .max
         guard wanted > 0 else { return }
+        if let warning = timestamp?.warning { StandardError.write(line: warning) }
         let numbers = PartitionArgument.numbers(partition)
         let partitions = partition.isEmpty ? offset.map { _ in [0] } : numbers.isEmpty ? nil : numbers
         try await broker.withClient { client in

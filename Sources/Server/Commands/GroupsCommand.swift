@@ -93,7 +93,8 @@ package struct GroupsCommand: AsyncParsableCommand {
         var partition: [PartitionArgument] = []
         @Option(
             parsing: .unconditional,
-            help: "Where to resume: earliest, latest, an offset, or a time as 2026-01-31T12:00:00Z.")
+            help: "Where to resume: earliest, latest, an offset, or a time as 2026-01-31T12:00:00Z.",
+            transform: TimestampArgument.plainPosition)
         var to: String
         @Flag(help: "Only print what would change.")
         var dryRun = false

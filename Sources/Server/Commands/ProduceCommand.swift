@@ -5,6 +5,7 @@ import Glibc
 import ServerConfig
 import StrataClient
 import Synchronization
+import UserInput
 
 /// Appends messages to a topic.
 package struct ProduceCommand: AsyncParsableCommand {
@@ -26,10 +27,12 @@ package struct ProduceCommand: AsyncParsableCommand {
     @Option(parsing: .unconditionalSingleValue, help: "A message; repeat the option for more.")
     var message: [String] = []
 
-    @Option(parsing: .unconditional, help: "Send the messages of the command line this many times.")
+    @Option(
+        parsing: .unconditional, help: "Send the messages of the command line this many times.",
+        transform: TypedOption.count)
     package var count: UInt64 = 1
 
-    @Option(help: "Send the lines of this file.")
+    @Option(help: "Send the lines of this file.", transform: TypedOption.path)
     var file: String?
 
     @Option(parsing: .unconditional, help: "The key of all messages.")

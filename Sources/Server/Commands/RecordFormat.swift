@@ -1,9 +1,9 @@
 // The output formats of `Server consume`, and the argument types of `consume` and `produce`.
 import ArgumentParser
-import Foundation
 import NIOCore
 import ServerConfig
 import StrataClient
+import UserInput
 
 /// One record, one line.
 enum RecordFormat: String, ExpressibleByArgument, CaseIterable {
@@ -51,6 +51,8 @@ enum RecordFormat: String, ExpressibleByArgument, CaseIterable {
         }
         return object.finished()
     }
+
+    init?(argument: String) { self.init(typed: argument) }
 }
 
 /// A point in time.
@@ -58,17 +60,25 @@ struct TimestampArgument: ExpressibleByArgument, Hashable {
     /// Since 1970.
     var milliseconds: Int64
 
-    /// Reads milliseconds since 1970, or a date and time of ISO 8601 with its zone.
+    /// Set for a number that seems to have another unit than milliseconds.
+    private(set) var warning: String?
+
+    /// Reads milliseconds since 1970, or a date of ISO 8601.
     init?(argument: String) {
-        if let number = Int64(argument) {
-            guard number >= 0 else { return nil }
-            milliseconds = number
-        } else {
-            let plain = try? Date(argument, strategy: .iso8601)
-            let precise = try? Date(argument, strategy: Date.ISO8601FormatStyle(includingFractionalSeconds: true))
-            guard let date = plain ?? precise, date.timeIntervalSince1970 >= 0 else { return nil }
-            milliseconds = Int64(date.timeIntervalSince1970 * 1000)
+        guard let time = try? TypedValue.timestamp(argument), time >= 0 else { return nil }
+        milliseconds = time
+        guard Int64(TypedValue.word(argument)) != nil else { return }
+        if (100_000_000..<10_000_000_000).contains(time) {
+            warning = "Server: warning: \(time) milliseconds is a time in 1970; if these are seconds, write \(time)000"
+        } else if time >= 100_000_000_000_000 {
+            warning = "Server: warning: \(time) milliseconds is thousands of years ahead; is the unit a smaller one?"
         }
+    }
+
+    /// Returns `earliest`, `latest` or an offset in its plain spelling, and any other text as it is.
+    static func plainPosition(_ text: String) -> String {
+        let word: String = TypedValue.word(text)
+        return word == "earliest" || word == "latest" || UInt64(word) != nil ? word : text
     }
 }
 
@@ -91,7 +101,7 @@ struct CompressionArgument: ExpressibleByArgument, Hashable {
     }
 
     init?(argument: String) {
-        guard let compression = Compression(rawValue: argument) else { return nil }
+        guard let compression = Compression(typed: argument) else { return nil }
         self.compression = compression
     }
 
@@ -111,4 +121,6 @@ enum PartitionerArgument: String, ExpressibleByArgument, CaseIterable {
         case .sticky: .sticky
         }
     }
+
+    init?(argument: String) { self.init(typed: argument) }
 }

@@ -1,8 +1,10 @@
 // The subcommands of `Server topics`: equivalents of its flags, and all changes to topics and their placement.
 import ArgumentParser
 import Base
+import Foundation
 import ServerConfig
 import StrataClient
+import UserInput
 
 extension TopicsCommand {
     struct List: AsyncParsableCommand {
@@ -36,7 +38,7 @@ extension TopicsCommand {
     /// Settings as they are typed: `--set retention.ms=86400000`.
     struct SettingsOptions: ParsableArguments {
         @Option(
-            help: "A setting, as retention.ms=86400000; repeat the option for more. Nothing after the = resets it.")
+            help: "A setting, as retention.ms=7d; repeat the option for more. Nothing after the = resets it.")
         var set: [String] = []
 
         func parsed() throws -> [String: String] {
@@ -45,9 +47,25 @@ extension TopicsCommand {
                 guard let sign = text.firstIndex(of: "="), sign > text.startIndex else {
                     throw CommandError.usage("'\(text)' is not a setting; write name=value, as retention.ms=86400000")
                 }
-                settings[String(text[..<sign])] = String(text[text.index(after: sign)...])
+                let name: String = text[..<sign].trimmingCharacters(in: .whitespaces).lowercased()
+                settings[name] = try Self.plain(String(text[text.index(after: sign)...]), of: name)
             }
             return settings
+        }
+
+        /// Converts a value to the form that the cluster takes. The end of a setting's name says its unit.
+        private static func plain(_ text: String, of name: String) throws -> String {
+            let word: String = TypedValue.word(text)
+            guard !word.isEmpty else { return text }
+            // The cluster checks the range, and knows where -1 means no limit.
+            guard Int64(word) == nil else { return word }
+            do {
+                if name.hasSuffix(".ms") { return String(try TypedValue.whole(text, of: .milliseconds(1))) }
+                if name.hasSuffix(".bytes") { return String(try TypedValue.bytes(text)) }
+                return word
+            } catch {
+                throw CommandError.failed("\(name) can't be \"\(text.prefix(64))\": \(error)")
+            }
         }
     }
 
@@ -55,7 +73,7 @@ extension TopicsCommand {
         static let configuration = CommandConfiguration(abstract: "Creates a topic.")
         @Argument(help: "The topic's name.")
         var name: String
-        @Option(help: "How many partitions to create.")
+        @Option(help: "How many partitions to create.", transform: TypedOption.count)
         var partitions: UInt32 = 1
         @Option(help: "Replicas of each partition; 3, or as many as there are voting members, when not given.")
         var replicationFactor: UInt32?
@@ -97,7 +115,9 @@ extension TopicsCommand {
             abstract: "Changes a topic's settings, its replication factor, or the number of its partitions.")
         @Argument(help: "The topic's name.")
         var name: String
-        @Option(help: "The new number of partitions; it can only grow, and keys may land elsewhere from then on.")
+        @Option(
+            help: "The new number of partitions; it can only grow, and keys may land elsewhere from then on.",
+            transform: TypedOption.count)
         var partitions: UInt32?
         @Option(help: "Replicas of each partition.")
         var replicationFactor: UInt32?
@@ -179,7 +199,7 @@ extension TopicsCommand {
         @OptionGroup var broker: BrokerOptions
 
         func run() async throws {
-            let members = to.split(separator: ",").map(String.init)
+            let members: [String] = TypedValue.list(to)
             try await broker.withClient { client in
                 let topic = try await client.topics([name]).first
                 guard let before = topic?.partitions.first(where: { $0.partition == partition })?.replicas else {

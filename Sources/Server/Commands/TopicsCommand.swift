@@ -4,6 +4,7 @@ package import ArgumentParser
 import Base
 import ServerConfig
 import StrataClient
+import UserInput
 
 /// Lists, creates or describes topics.
 package struct TopicsCommand: AsyncParsableCommand {
@@ -25,7 +26,7 @@ package struct TopicsCommand: AsyncParsableCommand {
         @Option(help: "Create the topic of this name.")
         var create: String?
 
-        @Option(help: "How many partitions to create; 1 when not given.")
+        @Option(help: "How many partitions to create; 1 when not given.", transform: TypedOption.count)
         var partitions: UInt32?
 
         @Flag(help: "Print each partition with its leader and its offsets.")

@@ -7,6 +7,7 @@ import Foundation
 import FrontEndKit
 import ServerConfig
 import StrataClient
+import UserInput
 
 package struct UsersCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -70,9 +71,11 @@ package struct UsersCommand: AsyncParsableCommand {
         @OptionGroup var options: ClusterCommand.Options
         @Argument(help: "The administrator's name.")
         var name: String
-        @Option(help: "The token of the node at --endpoint: its <data>/bootstrap-token, or its --auth-bootstrap-file.")
+        @Option(
+            help: "The token of the node at --endpoint: its <data>/bootstrap-token, or its --auth-bootstrap-file.",
+            transform: TypedOption.path)
         var bootstrapFile: String
-        @Option(help: passwordHelp)
+        @Option(help: passwordHelp, transform: TypedOption.path)
         var newPasswordFile: String
 
         func run() async throws {
@@ -116,7 +119,7 @@ package struct UsersCommand: AsyncParsableCommand {
         var name: String
         @Option(help: "A role of the user; may be repeated.")
         var role: [String] = []
-        @Option(help: passwordHelp)
+        @Option(help: passwordHelp, transform: TypedOption.path)
         var newPasswordFile: String?
 
         func run() async throws {
@@ -137,7 +140,7 @@ package struct UsersCommand: AsyncParsableCommand {
         var noRoles = false
         @Flag(help: forceHelp)
         var force = false
-        @Option(help: passwordHelp)
+        @Option(help: passwordHelp, transform: TypedOption.path)
         var newPasswordFile: String?
 
         func run() async throws {
@@ -174,7 +177,9 @@ package struct UsersCommand: AsyncParsableCommand {
         @OptionGroup var options: ClusterCommand.Options
         @Argument(help: "The user's name.")
         var name: String
-        @Option(help: "How long the token lasts. (default: until it is revoked)")
+        @Option(
+            help: "How long the token lasts: 3600, 12h or 30d. (default: until it is revoked)",
+            transform: TypedOption.wholeSeconds)
         var seconds: UInt64?
 
         func run() async throws {

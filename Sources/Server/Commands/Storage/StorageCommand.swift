@@ -9,6 +9,7 @@ import SegmentedLog
 import ServerConfig
 import Storage
 import StrataNode
+import UserInput
 
 /// Verifies, dumps and repairs storage files.
 package struct StorageCommand: ParsableCommand {
@@ -36,6 +37,8 @@ struct StorageDumpCommand: ParsableCommand {
 
     enum FileKind: String, ExpressibleByArgument, CaseIterable {
         case sst, manifest, log, wal
+
+        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(
@@ -48,8 +51,8 @@ struct StorageDumpCommand: ParsableCommand {
     @Argument(help: "The file.")
     var path: String
 
-    @Option(help: "Rows to print.")
-    var limit = 1000
+    @Option(help: "Rows to print.", transform: TypedOption.count)
+    var limit: Int = 1000
 
     func validate() throws {
         guard limit >= 0 else { throw ValidationError("--limit is 0 or more.") }
@@ -121,23 +124,26 @@ struct StorageRepairCommand: ParsableCommand {
             the groups that a node holds is written anew.
             """)
 
-    @Option(help: "The damaged store's folder.")
+    @Option(help: "The damaged store's folder.", transform: TypedOption.path)
     var salvage: String?
 
-    @Option(help: "The new store's folder; it must be empty or missing.")
+    @Option(help: "The new store's folder; it must be empty or missing.", transform: TypedOption.path)
     var to: String?
 
     @Option(name: .customLong("accept-loss"), help: "A refused replica, as the node names it: tt-0, or controller.")
     var acceptLoss: String?
 
     @Option(
-        help: "The engine that the node runs with, lsm or hashlog; for --accept-loss keyvalue when its store is gone.")
+        help: "The engine that the node runs with, lsm or hashlog; for --accept-loss keyvalue when its store is gone.",
+        transform: TypedValue.word)
     var engine: String?
 
     @Flag(help: "Write node/raft/registry anew from the state files that are there.")
     var registry = false
 
-    @Option(help: "The node's data folder, for --accept-loss and --registry; the node must not be running.")
+    @Option(
+        help: "The node's data folder, for --accept-loss and --registry; the node must not be running.",
+        transform: TypedOption.path)
     var data: String?
 
     func validate() throws {
