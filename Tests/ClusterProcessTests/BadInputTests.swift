@@ -209,13 +209,13 @@ extension ProcessTests {
             #expect(setting.status == 1 && setting.errors.hasPrefix("Server: retention.ms can't be \"soon\""))
             #expect(!setting.errors.contains("invalidArgument"), "gRPC's words: \(setting.errors)")
             for port in [node.http, node.resp] {
-                // Only the probe before the first request says this. It takes a late answer for a busy gRPC server.
+                // The probe before the first request takes a late answer for a busy gRPC server.
                 var other: ProgramResult?
-                try eventually("the command names the wrong port: \(other?.errors ?? "")") {
+                try eventually("the command finds the gRPC port: \(other?.errors ?? "")") {
                     other = try Program.shell("Server topics --list --endpoint :\(port)", folder: cluster.folder.path)
-                    return other?.errors.contains("does not speak gRPC") == true
+                    return other?.status == 0
                 }
-                #expect(other?.status == 1)
+                #expect(other?.output == "t\n")
             }
         }
     }

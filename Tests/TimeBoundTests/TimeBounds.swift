@@ -63,13 +63,13 @@ struct TimeBounds {
         expect("from the failed write to the exit, \(size) node(s)", took, under: .seconds(3))
     }
 
-    @Test func aWrongPortIsNamedAtOnce() throws {
+    @Test func anotherPortLeadsToTheNodeAtOnce() throws {
         let cluster = try TestCluster(size: 1)
         try cluster.start()
         for port in [cluster.nodes[0].http, cluster.nodes[0].resp] {
             let took = try ContinuousClock().measure {
                 let result = try Program.shell("Server topics --list --endpoint :\(port)", folder: cluster.folder.path)
-                #expect(result.errors.contains("does not speak gRPC"), "\(result.errors)")
+                #expect(result.status == 0, "\(result.errors)")
             }
             expect("a command at a port without gRPC", took, under: .seconds(4))
         }

@@ -11,33 +11,39 @@ struct BrokerOptions: ParsableArguments {
 
     @Option(
         name: [.long, .customLong("broker")], parsing: .singleValue,
-        help: "gRPC address of any member: host:port, or :port for loopback. Several: repeat it, or write commas.")
-    var endpoint = ["127.0.0.1:9092"]
+        help: """
+            Any address of any node: host:port, or :port for loopback. Several: repeat it, or write commas. \
+            STRATA_ENDPOINT sets the default.
+            """)
+    var endpoint: [String] = [Endpoints.standard("127.0.0.1:9092")]
     @OptionGroup(title: "Security") var security: SecurityOptions
 
     /// How long a finished command waits for the client to close. The system's resolver can take much longer to fail on
     /// an unknown host name.
     static let closing = Duration.seconds(1)
 
-    private func addresses() throws(CommandError) -> [ListenAddress] {
-        var addresses: [ListenAddress] = []
-        for text in endpoint.flatMap({ $0.split(separator: ",", omittingEmptySubsequences: false) }) {
-            let address = try ListenAddress(parsing: String(text))
-            guard address.port != 0 else {
-                throw .usage("'\(text)' has no port to connect to; write host:port with the server's port")
-            }
-            addresses.append(address)
+    /// Returns gRPC addresses for the typed ones, and how long the lookup of a name took.
+    private static func reach(
+        _ typed: [ListenAddress], _ options: ClientOptions
+    ) async throws -> (addresses: [ListenAddress], lookupTime: Duration) {
+        let lookupTime: Duration? = try await EndpointProbe.check(typed, tls: options.tls)
+        // With TLS, the check has not seen the protocol.
+        if let lookupTime, options.tls == nil { return (typed, lookupTime) }
+        let found: [ListenAddress]? = try await NodeListener.grpcAddresses(behind: typed, options: options)
+        if found == nil, let lookupTime { return (typed, lookupTime) }
+        guard let addresses = found, let time = try await EndpointProbe.check(addresses, tls: options.tls) else {
+            throw CommandError.notServed(by: (found ?? typed).map(\.description), EndpointProbe.notGRPC)
         }
-        return addresses
+        return (addresses, time)
     }
 
     /// Runs `body` with a client, and closes the client whatever happens.
     /// - Throws: `CommandError`. Its message names the endpoints if they are unavailable.
     func withClient<Value: Sendable>(_ body: @Sendable (StrataClient) async throws -> Value) async throws -> Value {
-        let addresses = try addresses()
-        let names = addresses.map(\.description)
-        var options = try security.clientOptions()
-        let lookupTime = try await EndpointProbe.check(addresses, tls: options.tls)
+        let endpoints: Endpoints = try Endpoints(endpoint)
+        var options: ClientOptions = try endpoints.clientOptions(security)
+        let (addresses, lookupTime) = try await Self.reach(endpoints.addresses, options)
+        let names: [String] = addresses.map(\.description)
         // The names of the leaders may be as slow to look up as the endpoint's.
         options.requestTimeout = Self.patience + lookupTime
         do {
@@ -61,7 +67,8 @@ struct BrokerOptions: ParsableArguments {
         }
     }
 
-    private static func close(_ client: StrataClient) async {
+    /// Closes a client, and waits at most ``closing`` for it.
+    static func close(_ client: StrataClient) async {
         let (ends, end) = AsyncStream<Void>.makeStream()
         // Wait only for the first task to finish: a task that hangs in the resolver can't be cancelled.
         Task.detached {

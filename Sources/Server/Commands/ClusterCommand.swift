@@ -14,8 +14,12 @@ package struct ClusterCommand: AsyncParsableCommand {
         defaultSubcommand: Status.self)
 
     struct Options: ParsableArguments {
-        @Option(help: "HTTP address of any node: host:port, or :port for loopback. Several: write commas.")
-        var endpoint = "127.0.0.1:8080"
+        @Option(
+            help: """
+                Any address of any node: host:port, or :port for loopback. Several: write commas. STRATA_ENDPOINT \
+                sets the default.
+                """)
+        var endpoint: String = Endpoints.standard("127.0.0.1:8080")
         @OptionGroup(title: "Security") var security: SecurityOptions
 
         func get<Answer: Decodable & Sendable>(_ path: String) async throws -> Answer {

@@ -11,15 +11,15 @@ enum EndpointProbe {
     /// How long to wait for a listener. A script may have started the server just before this command.
     private static let patience = Duration.milliseconds(600)
     private static let pause = Duration.milliseconds(50)
-    private static let notGRPC = "what answers there does not speak gRPC: it may be the port for HTTP or RESP"
+    static let notGRPC: String = "what answers there does not speak gRPC"
 
     /// Returns as soon as an address accepts a connection. Without `tls`, it must also answer in HTTP/2 or stay silent,
     /// as a busy server may.
-    /// - Returns: how long the lookup of that address's name took.
+    /// - Returns: how long the lookup of that address's name took; nil if only other protocols answer.
     /// - Throws: `CommandError` with the reason, if no address did so in time.
     static func check(
         _ addresses: [ListenAddress], tls: ClientTLS? = nil, names: HostNames = .shared
-    ) async throws(CommandError) -> Duration {
+    ) async throws(CommandError) -> Duration? {
         let (answers, answer) = AsyncStream<(problem: String?, lookupTime: Duration)>.makeStream()
         // The tasks aren't awaited: one address that answers is enough.
         for address in addresses {
@@ -35,6 +35,7 @@ enum EndpointProbe {
                 if await needsTLS(address) { throw .needsTLS(address) }
             }
         }
+        if reason == notGRPC { return nil }
         throw .notServed(by: addresses.map(\.description), reason)
     }
 
@@ -55,7 +56,7 @@ enum EndpointProbe {
         }
         let found = ContinuousClock.now
         var (reason, attempts) = ("", 0)
-        while attempts < 2 || .now + pause < found + patience {
+        while attempts < 2 || (reason != notGRPC && .now + pause < found + patience) {
             if attempts > 0 { try? await Task.sleep(for: pause) }
             attempts += 1
             for host in hosts {
@@ -131,13 +132,15 @@ enum EndpointProbe {
 }
 
 /// Sends the HTTP/2 connection preface, which a server answers with a SETTINGS frame (RFC 9113, section 3.4).
-private final class HTTP2Greeting: ChannelInboundHandler {
+final class HTTP2Greeting: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private static let patience = TimeAmount.milliseconds(300)
     private static let settings: UInt8 = 4
     /// The length and the type of a frame.
-    private static let headBytes = 4
+    static let headBytes: Int = 4
+    /// The preface and an empty SETTINGS frame.
+    static let bytes: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + [0, 0, 0, settings, 0, 0, 0, 0, 0]
 
     private let answer: EventLoopPromise<Bool>
     private var head: [UInt8] = []
@@ -152,16 +155,17 @@ private final class HTTP2Greeting: ChannelInboundHandler {
         channel.eventLoop.scheduleTask(in: patience) { answer.succeed(true) }
         try await channel.eventLoop.submit {
             try channel.pipeline.syncOperations.addHandler(HTTP2Greeting(answer))
-            var greeting = ByteBuffer(string: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-            greeting.writeBytes([0, 0, 0, settings, 0, 0, 0, 0, 0])
-            channel.writeAndFlush(greeting, promise: nil)
+            channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil)
         }.get()
         return try await answer.futureResult.get()
     }
 
+    /// Whether an answer begins with a SETTINGS frame.
+    static func isSettings(_ head: [UInt8]) -> Bool { head.count >= headBytes && head[headBytes - 1] == settings }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         head += unwrapInboundIn(data).readableBytesView.prefix(Self.headBytes)
-        if head.count >= Self.headBytes { answer.succeed(head[Self.headBytes - 1] == Self.settings) }
+        if head.count >= Self.headBytes { answer.succeed(Self.isSettings(head)) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {

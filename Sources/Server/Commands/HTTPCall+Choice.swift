@@ -1,6 +1,7 @@
 // Chooses the node for a command's HTTP request among several endpoints. The choice comes first, because a change that
 // was sent to a silent node can't be sent to another.
 import ServerConfig
+import StrataClient
 
 extension HTTPCall {
     /// How long the nodes may take to say that they are ready, and then that they are alive.
@@ -8,15 +9,11 @@ extension HTTPCall {
 
     private struct AnyAnswer: Decodable {}
 
-    /// Splits the value of `--endpoint`.
-    static func endpoints(in list: String) -> [String] {
-        list.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
-    }
-
     /// Returns a call to a node that is ready, or else to one that answers, or else to the first.
     static func toAny(of list: String, security: SecurityOptions) async throws(CommandError) -> HTTPCall {
-        var calls: [HTTPCall] = []
-        for endpoint in endpoints(in: list) { calls.append(try HTTPCall(endpoint: endpoint, security: security)) }
+        let endpoints: Endpoints = try Endpoints([list])
+        let options: ClientOptions = try endpoints.clientOptions(security)
+        let calls: [HTTPCall] = endpoints.addresses.map { HTTPCall(address: $0, options: options) }
         guard calls.count > 1 else { return calls[0] }
         if let ready = await first(of: calls, toServe: "/readyz") { return ready }
         return await first(of: calls, toServe: "/healthz") ?? calls[0]

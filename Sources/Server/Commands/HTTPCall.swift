@@ -17,10 +17,13 @@ struct HTTPCall {
 
     let address: ListenAddress
     private let options: ClientOptions
+    /// Whether the request goes on to an HTTP listener if `address` is a node's gRPC or RESP listener.
+    private let mayRedirect: Bool
 
-    init(endpoint: String, security: SecurityOptions? = nil) throws(CommandError) {
-        address = try ListenAddress(parsing: endpoint)
-        options = try security?.clientOptions() ?? ClientOptions()
+    init(address: ListenAddress, options: ClientOptions, mayRedirect: Bool = true) {
+        self.address = address
+        self.options = options
+        self.mayRedirect = mayRedirect
     }
 
     /// - Throws: `CommandError` with the server's own sentence when it refuses.
@@ -33,10 +36,13 @@ struct HTTPCall {
         } catch let error as ClientError {
             throw CommandError.usage(error.description)
         } catch {
+            let isLate = [.deadlineExceeded, .readTimeout, .connectTimeout].contains(error as? HTTPClientError)
+            if !isLate, !(error is NIOConnectionError), let call = try await redirected(method, path) {
+                return try await call.send(method, path, query: query, body: body)
+            }
             if let refusal = ClientError.tlsRefusal(error, by: "\(address)") {
                 throw CommandError.failed(refusal.description)
             }
-            let isLate = [.deadlineExceeded, .readTimeout, .connectTimeout].contains(error as? HTTPClientError)
             if options.tls == nil, !isLate, !(error is NIOConnectionError), await EndpointProbe.needsTLS(address) {
                 throw CommandError.needsTLS(address)
             }
@@ -62,6 +68,22 @@ struct HTTPCall {
         } catch {
             throw CommandError.failed("the answer of \(address) can't be read; use the same version as the node's")
         }
+    }
+
+    /// Returns a call to an HTTP listener if `address` is a node's gRPC or RESP listener. Such a listener has not
+    /// carried out the request, so it is safe to send it again.
+    private func redirected(_ method: String, _ path: String) async throws -> HTTPCall? {
+        guard mayRedirect, let listener = await NodeListener.at(address, options: options), listener.kind != .http
+        else { return nil }
+        // The one-time token belongs to one node, and the caller has no credentials yet to ask with.
+        guard path != "/bootstrap" else {
+            throw CommandError.failed(
+                "\(address) speaks \(listener.kind.rawValue); give the node's HTTP address with --endpoint")
+        }
+        let found: ListenAddress = try await listener.httpAddress()
+        let mayCarrySecret: Bool = method != "GET" && path.hasPrefix("/users")
+        guard !mayCarrySecret || options.tls != nil || found.isLoopback else { throw CommandError.secretInPlainText }
+        return HTTPCall(address: found, options: options, mayRedirect: false)
     }
 
     private func exchange(
@@ -94,5 +116,12 @@ struct HTTPCall {
             let body = try await response.body.collect(upTo: Self.answerBytesMax)
             return (response.status, Data(body.readableBytesView))
         }
+    }
+}
+
+extension CommandError {
+    /// A request or its answer has a secret, and the connection would be neither encrypted nor on loopback.
+    static var secretInPlainText: CommandError {
+        .usage("a password or a token would cross the network in plain text; give --ca-file or --tls")
     }
 }

@@ -262,8 +262,8 @@ package struct UsersCommand: AsyncParsableCommand {
 extension ClusterCommand.Options {
     /// A secret in a body follows the rule for credentials: it travels without TLS on loopback only.
     fileprivate func checkSendingSecret() throws {
-        let isLocal = try HTTPCall.endpoints(in: endpoint).allSatisfy { try ListenAddress(parsing: $0).isLoopback }
-        guard try security.clientOptions().tls == nil, !isLocal else { return }
-        throw CommandError.usage("a password or a token would cross the network in plain text; give --ca-file or --tls")
+        let endpoints: Endpoints = try Endpoints([endpoint])
+        guard try endpoints.clientOptions(security).tls == nil else { return }
+        guard endpoints.addresses.allSatisfy(\.isLoopback) else { throw CommandError.secretInPlainText }
     }
 }

@@ -1,0 +1,156 @@
+// Finds the listener that a command needs from the address of another listener. The probes carry no credentials. The
+// questions that follow them do, and keep the rule for credentials: no plain text beyond loopback.
+import FrontEndKit
+import ServerConfig
+import StrataClient
+
+/// A listener whose protocol is known.
+struct NodeListener: Sendable {
+    enum Kind: String, Sendable {
+        case grpc = "gRPC"
+        case http = "HTTP"
+        case resp = "RESP"
+    }
+
+    /// How long a probe waits. A command goes on without its answer.
+    private static let probeTime: Duration = .seconds(1)
+    private static let questionTime: Duration = .seconds(5)
+
+    let kind: Kind
+    let address: ListenAddress
+    private let options: ClientOptions
+
+    /// Probes an address. Returns nil if nothing answers there in one of a node's protocols.
+    static func at(_ address: ListenAddress, options: ClientOptions) async -> NodeListener? {
+        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, patience: probeTime)
+        let greeting: [UInt8]? = await exchange.send(HTTP2Greeting.bytes, protocols: ["h2", "http/1.1"]) {
+            $0.count >= HTTP2Greeting.headBytes
+        }
+        guard let greeting else { return nil }
+        if HTTP2Greeting.isSettings(greeting) { return NodeListener(kind: .grpc, address: address, options: options) }
+        if greeting.first == UInt8(ascii: "-") { return NodeListener(kind: .resp, address: address, options: options) }
+        let version: [UInt8] = Array("HTTP/1.".utf8)
+        let request: [UInt8] = Array("GET /healthz HTTP/1.1\r\nHost: \(address)\r\nConnection: close\r\n\r\n".utf8)
+        let answer: [UInt8]? = await exchange.send(request, protocols: ["http/1.1"]) { $0.count >= version.count }
+        guard let answer, answer.starts(with: version) else { return nil }
+        return NodeListener(kind: .http, address: address, options: options)
+    }
+
+    /// Returns the gRPC addresses behind HTTP and RESP addresses. Returns nil if one of the addresses is a gRPC address
+    /// itself, or if none is a node's.
+    static func grpcAddresses(
+        behind addresses: [ListenAddress], options: ClientOptions
+    ) async throws -> [ListenAddress]? {
+        let (answers, answer) = AsyncStream<NodeListener?>.makeStream()
+        // The tasks aren't awaited: a silent node must not delay the command.
+        for address in addresses {
+            Task.detached { answer.yield(await NodeListener.at(address, options: options)) }
+        }
+        var listeners: [NodeListener] = []
+        for await case let listener? in answers.prefix(addresses.count) {
+            if listener.kind == .grpc { return nil }
+            listeners.append(listener)
+        }
+        guard let last = listeners.popLast() else { return nil }
+        for listener in listeners {
+            if let found = try? await listener.grpcAddresses() { return found }
+        }
+        do {
+            return try await last.grpcAddresses()
+        } catch {
+            throw last.failure(toFind: .grpc, error)
+        }
+    }
+
+    /// Returns the HTTP address of this node, or of the leader that a RESP listener names.
+    func httpAddress() async throws -> ListenAddress {
+        do {
+            let grpc: ListenAddress = try await grpcAddresses()[0]
+            let details: NodeDetails = try await describeNode(at: grpc.description)
+            guard let http = details.listeners["http"] else { throw CommandError.failed("the node advertises none") }
+            return try Self.dialable(http, toldBy: grpc)
+        } catch {
+            throw failure(toFind: .http, error)
+        }
+    }
+
+    private func describeNode(at grpc: String) async throws -> NodeDetails {
+        let client: StrataClient = try StrataClient(endpoints: [grpc], options: options)
+        do {
+            let details: NodeDetails = try await client.describeNode(at: grpc, within: Self.questionTime)
+            await BrokerOptions.close(client)
+            return details
+        } catch {
+            await BrokerOptions.close(client)
+            throw error
+        }
+    }
+
+    private func failure(toFind wanted: Kind, _ error: any Error) -> CommandError {
+        .failed(
+            "\(address) speaks \(kind.rawValue) and does not tell a node's \(wanted.rawValue) address (\(error)); "
+                + "give that address with --endpoint")
+    }
+
+    /// Returns at least one address.
+    private func grpcAddresses() async throws -> [ListenAddress] {
+        switch kind {
+        case .grpc: return [address]
+        case .resp: return [try await leaderAddress()]
+        case .http:
+            let call: HTTPCall = HTTPCall(address: address, options: options, mayRedirect: false)
+            let cluster: ClusterDocument = try await call.send("GET", "/cluster", body: nil)
+            guard !cluster.members.isEmpty else { throw CommandError.failed("it knows no members") }
+            return try cluster.members.map { try Self.dialable($0.address, toldBy: address) }
+        }
+    }
+
+    /// Asks a RESP listener for the gRPC address of the keys' leader.
+    private func leaderAddress() async throws -> ListenAddress {
+        try options.credentials?.checkSending(to: address.host, isEncrypted: options.tls != nil)
+        let exchange: RawExchange = RawExchange(address: address, tls: options.tls, patience: Self.questionTime)
+        let answer: [UInt8]? = await exchange.send(signIn + Self.command([Array("INFO".utf8)]), protocols: []) {
+            $0.last == UInt8(ascii: "\n") && Self.lines($0).contains { $0.hasPrefix("-") || $0.hasPrefix("healthy:") }
+        }
+        let lines: [Substring] = Self.lines(answer ?? [])
+        if let refusal = lines.first(where: { $0.hasPrefix("-") }) {
+            throw CommandError.failed(String(refusal.dropFirst().prefix(200)))
+        }
+        let name: String = "leader_address:"
+        guard let line = lines.first(where: { $0.hasPrefix(name) }), line.count > name.count else {
+            throw CommandError.failed("it names no leader")
+        }
+        return try Self.dialable(String(line.dropFirst(name.count)), toldBy: address)
+    }
+
+    /// RESP's AUTH command; empty without credentials.
+    private var signIn: [UInt8] {
+        let name: [UInt8] = Array("AUTH".utf8)
+        switch options.credentials {
+        case .password(let user, let password):
+            return Self.command([name, Array(user.utf8), options.passwordBytes ?? Array(password.utf8)])
+        case .token(let token): return Self.command([name, Array(token.utf8)])
+        case nil: return []
+        }
+    }
+
+    private static func command(_ words: [[UInt8]]) -> [UInt8] {
+        var bytes: [UInt8] = Array("*\(words.count)\r\n".utf8)
+        for word in words {
+            bytes += "$\(word.count)\r\n".utf8
+            bytes += word
+            bytes += "\r\n".utf8
+        }
+        return bytes
+    }
+
+    private static func lines(_ bytes: [UInt8]) -> [Substring] {
+        String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
+    }
+
+    /// A single node that listens on all interfaces doesn't know its host. It is the host that was asked.
+    private static func dialable(_ text: String, toldBy asked: ListenAddress) throws -> ListenAddress {
+        let told: ListenAddress = try ListenAddress(parsing: text)
+        return told.isDialable ? told : ListenAddress(host: asked.host, port: told.port)
+    }
+}
