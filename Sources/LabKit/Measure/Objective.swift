@@ -42,7 +42,7 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         description = text
         var conditions: [Condition] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let condition = Self.condition(String(part)) else {
+            guard let condition = Self.condition(part.lowercased()) else {
                 throw LabError(
                     "'\(part)' is not a condition; write for example p99<10ms, max<1s, errors<0.1% or rate>20k, and "
                         + "separate several by commas")

@@ -8,6 +8,7 @@ import LabCluster
 import LabKit
 import LabScenarios
 import LoadCore
+import UserInput
 
 struct ClusterCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -18,23 +19,23 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Option(help: "How many nodes.")
     var nodes = 3
 
-    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.", transform: OptionValue.ioName)
     var io: String?
 
-    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.")
+    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.", transform: TypedValue.word)
     var allocator: String?
 
-    @Option(help: "The servers' storage engine: lsm or hashlog.")
+    @Option(help: "The servers' storage engine: lsm or hashlog.", transform: TypedValue.word)
     var engine: String?
 
-    @Option(help: "How the servers talk to each other: tcp or grpc.")
+    @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
     var transport: String?
 
     @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
     var security = SecurityLevel.off
 
-    @Option(help: "Where the data goes.")
-    var folder = ".bench-data"
+    @Option(help: "Where the data goes.", transform: TypedOption.path)
+    var folder: String = ".bench-data"
 
     @Flag(help: "Keep the data and the logs.")
     var keepData = false

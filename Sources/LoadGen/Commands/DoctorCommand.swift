@@ -5,14 +5,15 @@ import Foundation
 import Glibc
 import LabKit
 import LoadCore
+import UserInput
 
 struct DoctorCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
         abstract: "Says whether this machine is fit to measure, and what to do about it. Takes some seconds.")
 
-    @Option(help: "Where the data of runs goes.")
-    var folder = "."
+    @Option(help: "Where the data of runs goes.", transform: TypedOption.path)
+    var folder: String = "."
 
     @Flag(help: "Exit with 4 when a check fails; warnings do not count.")
     var strict = false

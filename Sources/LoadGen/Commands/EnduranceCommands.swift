@@ -3,6 +3,7 @@ import ArgumentParser
 import LabKit
 import LabScenarios
 import LoadCore
+import UserInput
 
 struct PartitionsCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
@@ -23,7 +24,7 @@ struct SoakCommand: ParsableCommand, LabCommand {
         commandName: "soak",
         abstract: "A steady load on topics that keep little: memory, open files and disk must stay flat.")
 
-    @Option(help: "How long (default: 1).")
+    @Option(help: "How long (default: 1).", transform: TypedOption.minutes)
     var minutes: Double?
 
     @OptionGroup var options: LabOptions

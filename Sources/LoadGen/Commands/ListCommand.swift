@@ -7,6 +7,7 @@ import LabComparison
 import LabScenarios
 import LoadCore
 import StorageLab
+import UserInput
 
 struct ListCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -14,6 +15,8 @@ struct ListCommand: ParsableCommand, DirectCommand {
 
     enum Topic: String, ExpressibleByArgument, CaseIterable {
         case commands, suites, scenarios, faults, options, drivers
+
+        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "What to list (default: everything).")

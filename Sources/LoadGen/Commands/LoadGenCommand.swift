@@ -6,6 +6,7 @@ import LabKit
 import LabScenarios
 import LoadCore
 import StorageLab
+import UserInput
 
 struct LoadGenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -70,7 +71,7 @@ struct ChaosCommand: ParsableCommand, LabCommand {
         commandName: "chaos",
         abstract: "Injects random faults from a seed into a cluster, under load; then proves that nothing broke.")
 
-    @Option(help: "How long (default: 1).")
+    @Option(help: "How long (default: 1).", transform: TypedOption.minutes)
     var minutes: Double?
 
     @Option(

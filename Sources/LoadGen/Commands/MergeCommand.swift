@@ -4,6 +4,7 @@ import Base
 import Foundation
 import LabKit
 import LoadCore
+import UserInput
 
 struct MergeCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -17,8 +18,8 @@ struct MergeCommand: ParsableCommand, DirectCommand {
     @Argument(help: "Runs: ids, folders, paths of run.json, or files with what `run --json` printed.")
     var runs: [String]
 
-    @Option(help: "Folder for results.")
-    var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    var results: String = "Results"
 
     @Option(help: "A word to find the run by.")
     var name: String?

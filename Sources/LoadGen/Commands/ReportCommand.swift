@@ -5,6 +5,7 @@ import Foundation
 import LabComparison
 import LabKit
 import LoadCore
+import UserInput
 
 struct ReportCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -25,8 +26,8 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     @Option(help: "Rows of a comparison's figure: whole names or parts of names, separated by semicolons.")
     var rows: String?
 
-    @Option(help: "Folder for results.")
-    var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try write()

@@ -5,6 +5,7 @@ import Glibc
 import LabComparison
 import LabKit
 import LoadCore
+import UserInput
 
 struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -18,8 +19,8 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Run it.")
     var run = false
 
-    @Option(help: "Folder for results.")
-    var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let report = try StoredRun.read(StoredRun.path(stored, results: results))

@@ -7,6 +7,7 @@ import LabKit
 import LabScenarios
 import LoadCore
 import StorageLab
+import UserInput
 
 struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -26,6 +27,8 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
             case .endurance: "mixed keys for half an hour, then topics that keep little for as long"
             }
         }
+
+        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "Which suite.")

@@ -2,6 +2,7 @@
 import ArgumentParser
 import LabKit
 import LoadCore
+import UserInput
 
 struct TrendCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -14,8 +15,8 @@ struct TrendCommand: ParsableCommand, DirectCommand {
     @Argument(help: "Only measures whose name holds this: kv_write, service_p50 (default: rates, p99 and gaps).")
     var metric: String?
 
-    @Option(help: "Folder for results.")
-    var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let entries = RunHistory.read(results: results)

@@ -3,6 +3,7 @@ import ArgumentParser
 import Foundation
 import LabKit
 import LoadCore
+import UserInput
 
 struct VerifyCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
@@ -16,8 +17,8 @@ struct VerifyCommand: ParsableCommand, DirectCommand {
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var run: String
 
-    @Option(help: "Folder for results.")
-    var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    var results: String = "Results"
 
     @Flag(help: "Exit with 4 when the run is not valid.")
     var strict = false

@@ -4,6 +4,7 @@ import Foundation
 import LabCluster
 import LabKit
 package import LoadCore
+import UserInput
 
 package struct BlockOptions: ParsableArguments {
     @Option(
@@ -20,14 +21,14 @@ package struct BlockOptions: ParsableArguments {
     @Option(help: "Seed of the order, of keys and of places (default: random, printed).")
     package var seed: UInt64?
 
-    @Option(help: "A release build of LoadGen with Server beside it (default: this one).")
+    @Option(help: "A release build of LoadGen with Server beside it (default: this one).", transform: TypedOption.path)
     var loadgen: String?
 
-    @Option(help: "Where the data goes.")
-    package var folder = ".bench-data"
+    @Option(help: "Where the data goes.", transform: TypedOption.path)
+    package var folder: String = ".bench-data"
 
-    @Option(help: "Folder for results.")
-    package var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    package var results: String = "Results"
 
     private static let blocksRange = 2...1000
 

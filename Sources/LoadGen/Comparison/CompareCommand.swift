@@ -4,8 +4,11 @@ package import ArgumentParser
 import Foundation
 import LabKit
 package import LoadCore
+import UserInput
 
 extension ComparisonKind: ExpressibleByArgument {
+    package init?(argument: String) { self.init(typed: argument) }
+
     package static var allValueStrings: [String] { allCases.filter { $0 != .peers }.map(\.rawValue) }
 }
 

@@ -3,6 +3,7 @@ import Base
 import Foundation
 import LabKit
 import LoadCore
+import UserInput
 
 /// Two groups of stored runs.
 struct StoredRuns {
@@ -18,7 +19,7 @@ struct StoredRuns {
     init(_ sides: [String], results: String) throws(LoadGenError) {
         func read(_ side: String) throws(LoadGenError) -> [RunReport] {
             var reports: [RunReport] = []
-            for word in side.split(separator: ",").map(String.init) {
+            for word in TypedValue.list(side) {
                 reports.append(try StoredRun.read(StoredRun.path(word, results: results)))
             }
             guard !reports.isEmpty else { throw .usage("name at least one run on each side") }

@@ -3,16 +3,20 @@ import ArgumentParser
 package import IOBackend
 package import Memory
 package import Storage
+import UserInput
 
 package enum OptionValue {
     package static func io(_ word: String) throws -> IOBackendKind { try parse("io", word) }
     package static func allocator(_ word: String) throws -> AllocatorKind { try parse("allocator", word) }
     package static func engine(_ word: String) throws -> StorageEngineKind { try parse("engine", word) }
 
+    /// The plain spelling of an `--io` that LoadGen passes on. The servers refuse an unknown one.
+    package static func ioName(_ word: String) -> String { IOBackendKind(typed: word)?.rawValue ?? word }
+
     private static func parse<Value: RawRepresentable & CaseIterable>(
         _ name: String, _ word: String
     ) throws -> Value where Value.RawValue == String {
-        guard let value = Value(rawValue: word) else {
+        guard let value = Value(typed: word) else {
             let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
             throw ValidationError("'\(word)' is not a value of --\(name); use one of \(words)")
         }

@@ -5,6 +5,7 @@ import Base
 import LabKit
 package import LoadCore
 import StrataClient
+import UserInput
 
 /// `LoadGen group-member`.
 package struct GroupMemberCommand: ParsableCommand, DirectCommand {
@@ -21,11 +22,11 @@ package struct GroupMemberCommand: ParsableCommand, DirectCommand {
     @Option(help: "The topic.")
     var topic: String
 
-    @Option(help: "Milliseconds that it may be silent.")
-    var sessionMs = 2_000
+    @Option(help: "Milliseconds that it may be silent.", transform: TypedOption.milliseconds)
+    var sessionMs: Int = 2_000
 
-    @Option(help: "Milliseconds for which it processes a record.")
-    var workMs = 3
+    @Option(help: "Milliseconds for which it processes a record.", transform: TypedOption.milliseconds)
+    var workMs: Int = 3
 
     @Flag(help: "Begin at the end of a topic that is new to the group.")
     var fromLatest = false
@@ -45,7 +46,7 @@ package struct GroupMemberCommand: ParsableCommand, DirectCommand {
         if fromLatest { options.start = .latest }
         let (command, chosen) = (self, options)
         try Blocking.run {
-            let client = try StrataClient(endpoints: command.endpoints.split(separator: ",").map(String.init))
+            let client = try StrataClient(endpoints: TypedValue.list(command.endpoints))
             try await client.withConsumer(group: command.group, topics: [command.topic], options: chosen) { consumer in
                 await withTaskGroup(of: Void.self) { group in
                     group.addTask { await command.claim(consumer) }

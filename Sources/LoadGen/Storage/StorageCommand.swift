@@ -8,6 +8,7 @@ import LabKit
 package import LoadCore
 package import Memory
 package import Storage
+import UserInput
 
 package struct StorageCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
@@ -20,38 +21,39 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Argument(help: "What to run, one verb after the other.")
     var verbs: [StorageVerb]
 
-    @Option(help: "Keys: the range of random keys, and the operations of each thread.")
-    var num = 1_000_000
+    @Option(help: "Keys: the range of random keys, and the operations of each thread.", transform: TypedOption.count)
+    var num: Int = 1_000_000
 
-    @Option(help: "Reads of each thread (default: --num).")
+    @Option(help: "Reads of each thread (default: --num).", transform: TypedOption.count)
     var reads: Int?
 
-    @Option(help: "Writes of each thread (default: --num).")
+    @Option(help: "Writes of each thread (default: --num).", transform: TypedOption.count)
     var writes: Int?
 
-    @Option(help: "Bytes of a key: an 8-byte big-endian number, then '0' up to this size.")
-    var keySize = 16
+    @Option(
+        help: "Bytes of a key: an 8-byte big-endian number, then '0' up to this size.", transform: TypedOption.bytes)
+    var keySize: Int = 16
 
-    @Option(help: "Bytes of a value, half of them compressible.")
-    var valueSize = 100
+    @Option(help: "Bytes of a value, half of them compressible.", transform: TypedOption.bytes)
+    var valueSize: Int = 100
 
-    @Option(help: "Operations of one write batch.")
-    var batchSize = 1
+    @Option(help: "Operations of one write batch.", transform: TypedOption.count)
+    var batchSize: Int = 1
 
     @Option(help: "Threads that do the verb; readwhilewriting adds one that writes.")
     var threads = 1
 
-    @Option(help: "Steps after each seek of seekrandom.")
-    var seekNexts = 0
+    @Option(help: "Steps after each seek of seekrandom.", transform: TypedOption.count)
+    var seekNexts: Int = 0
 
     @Option(help: "Bits of the Bloom filter for each key.")
     var bloomBits = 10
 
-    @Option(help: "Bytes of a data block.")
-    var blockSize = 4096
+    @Option(help: "Bytes of a data block.", transform: TypedOption.bytes)
+    var blockSize: Int = 4096
 
-    @Option(help: "Bytes of a memtable.")
-    var writeBufferSize = 64 << 20
+    @Option(help: "Bytes of a memtable.", transform: TypedOption.bytes)
+    var writeBufferSize: Int = 64 << 20
 
     @Option(help: "Memtables in memory, the one being filled included.")
     var maxWriteBufferNumber = 3
@@ -59,20 +61,26 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Keep a hash index beside each memtable.")
     var memtableHashIndex = false
 
-    @Option(help: "Bytes of the block cache, indexes and filters included (default: what the engine's budget leaves).")
+    @Option(
+        help: "Bytes of the block cache, indexes and filters included (default: what the engine's budget leaves).",
+        transform: TypedOption.bytes)
     var cacheSize: Int?
 
-    @Option(help: "Bytes that memtables, cache, indexes and filters take together, in place of --cache-size.")
+    @Option(
+        help: "Bytes that memtables, cache, indexes and filters take together, in place of --cache-size.",
+        transform: TypedOption.bytes)
     var memoryBudget: Int?
 
-    @Option(help: "Seconds of mixed (default: --writes operations of each thread).")
+    @Option(help: "Seconds of mixed (default: --writes operations of each thread).", transform: TypedOption.seconds)
     package var duration: Double?
 
-    @Option(help: "Operations per second of mixed, all threads together (default: as fast as it goes).")
+    @Option(
+        help: "Operations per second of mixed, all threads together (default: as fast as it goes).",
+        transform: TypedOption.rate)
     package var rate: Double?
 
-    @Option(help: "Compression of blocks: none, lz4 or zstd.")
-    var compression = "none"
+    @Option(help: "Compression of blocks: none, lz4 or zstd.", transform: TypedValue.word)
+    var compression: String = "none"
 
     @Option(help: "The disk I/O backend: posix, uring or auto.", transform: OptionValue.io)
     package var io = IOBackendKind.posix
@@ -86,7 +94,9 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Option(help: "Seed of keys and choices.")
     package var seed: UInt64 = 1
 
-    @Option(help: "Folder of the store; kept after the run (default: one of its own, removed).")
+    @Option(
+        help: "Folder of the store; kept after the run (default: one of its own, removed).", transform: TypedOption.path
+    )
     var db: String?
 
     @Flag(help: "Work on the store that --db holds.")
@@ -101,8 +111,8 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Time every operation and print the distribution.")
     var histogram = false
 
-    @Option(help: "Folder for results.")
-    package var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    package var results: String = "Results"
 
     @Option(help: "A word to find the run by.")
     package var name: String?

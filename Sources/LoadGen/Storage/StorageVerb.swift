@@ -1,5 +1,6 @@
 // The verbs of `LoadGen storage`, named as in RocksDB's db_bench, so that one command line can be typed to both.
 import ArgumentParser
+import UserInput
 
 /// One measurement, or one step between measurements.
 package enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
@@ -53,4 +54,6 @@ package enum StorageVerb: String, CaseIterable, ExpressibleByArgument {
         default: false
         }
     }
+
+    package init?(argument: String) { self.init(typed: argument) }
 }

@@ -1,5 +1,6 @@
 // The faults of a chaos run, with their requirements and durations. `ChaosSchedule` chooses times and targets.
 package import LoadCore
+import UserInput
 
 /// One thing that goes wrong.
 package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
@@ -67,8 +68,8 @@ package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     /// Parses a comma-separated list of fault names.
     package static func parse(_ words: String) throws(LoadGenError) -> Set<ChaosFault> {
         var faults: Set<ChaosFault> = []
-        for word in words.split(separator: ",").map(String.init) {
-            guard let fault = ChaosFault(rawValue: word) else {
+        for word in TypedValue.list(words) {
+            guard let fault = ChaosFault(typed: word) else {
                 let known = allCases.map(\.rawValue).joined(separator: ", ")
                 throw LoadGenError.usage("'\(word)' is not a fault of chaos; use some of \(known)")
             }

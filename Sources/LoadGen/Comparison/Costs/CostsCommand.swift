@@ -5,6 +5,7 @@ import Foundation
 import LabKit
 import LabScenarios
 package import LoadCore
+import UserInput
 
 package struct CostsCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
@@ -20,61 +21,64 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
 
     enum Cost: String, ExpressibleByArgument, CaseIterable {
         case syncs, idle, catchup, memory
+
+        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "What to count (default: syncs idle catchup).")
     var costs: [Cost] = []
 
-    @Option(help: "For syncs: clients, each with one write under way.")
-    var clients = 64
+    @Option(help: "For syncs: clients, each with one write under way.", transform: TypedOption.count)
+    var clients: Int = 64
 
-    @Option(help: "For syncs: the number of writes.")
-    var writes = 200_000
+    @Option(help: "For syncs: the number of writes.", transform: TypedOption.count)
+    var writes: Int = 200_000
 
-    @Option(help: "For idle: the number of groups.")
-    package var groups = 1000
+    @Option(help: "For idle: the number of groups.", transform: TypedOption.count)
+    package var groups: Int = 1000
 
-    @Option(help: "For catchup: MiB that the member lacks.")
-    var mib = 1024
+    @Option(help: "For catchup: MiB that the member lacks.", transform: TypedOption.mebibytes)
+    var mib: Int = 1024
 
     @Option(help: "For catchup: rounds, each in a cluster of its own; from six on medians have an interval.")
     var rounds = 5
 
-    @Option(help: "For memory: minutes for each allocator.")
-    var minutes = 10.0
+    @Option(help: "For memory: minutes for each allocator.", transform: TypedOption.minutes)
+    var minutes: Double = 10.0
 
-    @Option(help: "For memory: the budget in MiB.")
-    var budget = 256
+    @Option(help: "For memory: the budget in MiB.", transform: TypedOption.mebibytes)
+    var budget: Int = 256
 
-    @Option(help: "For memory: operations per second.")
-    package var rate = 20_000
+    @Option(help: "For memory: operations per second.", transform: TypedOption.count)
+    package var rate: Int = 20_000
 
-    @Option(help: "For memory: keys, each of 16 + 400 bytes.")
-    var keys = 1_500_000
+    @Option(help: "For memory: keys, each of 16 + 400 bytes.", transform: TypedOption.count)
+    var keys: Int = 1_500_000
 
     @Flag(help: "Let memory measure all allocators at the same time.")
     var together = false
 
-    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
-    package var io = "posix"
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.", transform: OptionValue.ioName)
+    package var io: String = "posix"
 
-    @Option(help: "How the servers talk to each other: tcp or grpc.")
-    package var transport = "tcp"
+    @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
+    package var transport: String = "tcp"
 
     @Option(help: "Seed of keys and values (default: random).")
     package var seed: UInt64?
 
-    @Option(help: "A release build of LoadGen with Server beside it (default: this one).")
+    @Option(help: "A release build of LoadGen with Server beside it (default: this one).", transform: TypedOption.path)
     var loadgen: String?
 
-    @Option(help: "Deprecated: a release build of Server (default: the one beside --loadgen).")
+    @Option(
+        help: "Deprecated: a release build of Server (default: the one beside --loadgen).", transform: TypedOption.path)
     var server: String?
 
-    @Option(help: "Where the data goes.")
-    package var folder = ".bench-data"
+    @Option(help: "Where the data goes.", transform: TypedOption.path)
+    package var folder: String = ".bench-data"
 
-    @Option(help: "Folder for results.")
-    package var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    package var results: String = "Results"
 
     /// In the order in which they are measured.
     var chosen: [Cost] { costs.isEmpty ? [.syncs, .idle, .catchup] : costs }

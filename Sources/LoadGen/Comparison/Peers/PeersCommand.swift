@@ -6,6 +6,7 @@ import LabKit
 import LabScenarios
 package import LoadCore
 import StorageLab
+import UserInput
 
 package struct PeersCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
@@ -21,6 +22,8 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     enum Suite: String, ExpressibleByArgument, CaseIterable {
         case storage, io, kv, log, all
+
+        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "Which systems.")
@@ -28,19 +31,22 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     @OptionGroup package var options: BlockOptions
 
-    @Option(help: "Seconds of each measurement of io, kv and log (default: 2, of log 3; with --quick 1, of io 0.5).")
+    @Option(
+        help: "Seconds of each measurement of io, kv and log (default: 2, of log 3; with --quick 1, of io 0.5).",
+        transform: TypedOption.seconds)
     package var seconds: Double?
 
-    @Option(help: "Keys of storage (default: 1 million, with --quick a quarter).")
+    @Option(help: "Keys of storage (default: 1 million, with --quick a quarter).", transform: TypedOption.count)
     var num: Int?
 
-    @Option(help: "Durable writes of storage (default: 2000).")
-    var syncWrites = 2000
+    @Option(help: "Durable writes of storage (default: 2000).", transform: TypedOption.count)
+    var syncWrites: Int = 2000
 
-    @Option(help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).")
-    var cacheSize = 256 << 20
+    @Option(
+        help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).", transform: TypedOption.bytes)
+    var cacheSize: Int = 256 << 20
 
-    @Option(help: "Another build of RocksDB's db_bench (default: the one on the PATH).")
+    @Option(help: "Another build of RocksDB's db_bench (default: the one on the PATH).", transform: TypedOption.path)
     var dbBench: String?
 
     @Option(help: "Deprecated, use --rows: only these groups of storage, separated by commas.")
@@ -49,7 +55,9 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @Option(help: "Deprecated, use --rows: only groups of storage that measure one of these verbs.")
     var verbs: String?
 
-    @Option(help: "Seconds after which a process of storage is stopped (default: 300).")
+    @Option(
+        help: "Seconds after which a process of storage is stopped (default: 300).", transform: TypedOption.wholeSeconds
+    )
     var timeout: Int?
 
     package init() {}
@@ -80,7 +88,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         var chosen = StorageGroup.all
         if let groups {
             chosen = []
-            for name in groups.split(separator: ",") {
+            for name in TypedValue.list(groups) {
                 let known = StorageGroup.all
                 guard let group = known.first(where: { $0.name == name || $0.name == "log-\(name)" }) else {
                     throw .usage("there is no group '\(name)'; there are \(known.map(\.name).joined(separator: ", "))")
@@ -88,7 +96,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
                 if !chosen.contains(where: { $0.name == group.name }) { chosen.append(group) }
             }
         }
-        if let wanted = verbs?.split(separator: ",").map(String.init) {
+        if let wanted = verbs.map({ TypedValue.list($0) }) {
             chosen = chosen.filter { $0.counted.contains(where: wanted.contains) }
         }
         guard !chosen.isEmpty else { throw .usage("--groups and --verbs leave nothing to measure; leave one out") }

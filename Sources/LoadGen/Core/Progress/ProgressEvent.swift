@@ -2,6 +2,7 @@
 import ArgumentParser
 import Foundation
 import LabKit
+import UserInput
 
 /// The values of `--progress`.
 package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendable {
@@ -11,6 +12,8 @@ package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendabl
 
     /// Replaces `auto` by the style that suits standard error.
     func resolved(isTerminal: Bool) -> ProgressStyle { self != .auto ? self : isTerminal ? .tty : .lines }
+
+    package init?(argument: String) { self.init(typed: argument) }
 }
 
 /// One line of `--progress json`. Docs/Measuring.md describes the fields.

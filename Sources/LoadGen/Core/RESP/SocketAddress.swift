@@ -1,5 +1,6 @@
 // Where a listener is: an IPv4 address and a port, ready for connect(2).
 import Glibc
+import UserInput
 
 /// A host and port as written by people, and resolved.
 package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
@@ -10,9 +11,9 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { "\(host):\(port)" }
 
-    /// Accepts `host:port` and `:port` (loopback). Names are resolved here, once.
+    /// Accepts `host:port` and `:port` (loopback), also after `http://`. Names are resolved here, once.
     package init(parsing text: String) throws(LoadGenError) {
-        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+        let parts = TypedValue.endpoint(text).address.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let port = UInt16(parts[1]), port > 0 else {
             throw LoadGenError.usage("'\(text)' is not an address; write host:port, for example 127.0.0.1:7001")
         }

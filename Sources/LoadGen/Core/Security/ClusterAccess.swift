@@ -4,6 +4,7 @@ package import ArgumentParser
 import NIOSSL
 package import StrataClient
 import Synchronization
+import UserInput
 
 /// The flags for a secured cluster, as Server's commands have them.
 package struct AccessOptions: ParsableArguments, SecurityFlags {
@@ -116,4 +117,6 @@ package struct ClusterAccess: Sendable {
 /// The values of `--security`.
 package enum SecurityLevel: String, CaseIterable, ExpressibleByArgument, Sendable {
     case off, tls, full
+
+    package init?(argument: String) { self.init(typed: argument) }
 }

@@ -2,6 +2,7 @@
 package import ArgumentParser
 package import LabKit
 package import LoadCore
+import UserInput
 
 /// What is loaded at a given rate.
 package enum RateWorkload: String, ExpressibleByArgument, CaseIterable, Sendable {
@@ -11,6 +12,8 @@ package enum RateWorkload: String, ExpressibleByArgument, CaseIterable, Sendable
     case produce
     /// As produce, but a batch is done when a reader that follows its partition has it.
     case deliver
+
+    package init?(argument: String) { self.init(typed: argument) }
 }
 
 package struct RatePlan: Hashable, Sendable {
@@ -90,8 +93,8 @@ package struct RateOptions: ParsableArguments {
     @Option(help: "The first rate to try, per second (default: 1k, of records 10k).")
     var from: String?
 
-    @Option(help: "Records of a batch (produce, deliver).")
-    var batch = 100
+    @Option(help: "Records of a batch (produce, deliver).", transform: TypedOption.count)
+    var batch: Int = 100
 
     package init() {}
 
@@ -101,7 +104,7 @@ package struct RateOptions: ParsableArguments {
             firstRate: workload == .keyValueWrite ? 1000 : 10_000)
         for text in threshold { rate.thresholds.append(try Self.objective(text)) }
         if let from { rate.firstRate = try Self.rate(from, of: "from") }
-        for text in (rates ?? "").split(separator: ",") { rate.rates.append(try Self.rate(String(text), of: "rates")) }
+        for text in TypedValue.list(rates ?? "") { rate.rates.append(try Self.rate(text, of: "rates")) }
         guard rate.rates.count <= RatePlan.ratesMax else { throw .usage("--rates takes up to \(RatePlan.ratesMax)") }
         guard (1...RatePlan.recordsPerBatchMax).contains(batch) else {
             throw .usage("--batch must be between 1 and \(RatePlan.recordsPerBatchMax)")

@@ -6,6 +6,7 @@ import Foundation
 import LabCluster
 import LabKit
 package import LoadCore
+import UserInput
 
 package struct LabOptions: ParsableArguments {
     @Option(help: "Use this running cluster instead of starting one: any address of any node, host:port,…")
@@ -25,31 +26,31 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "Nodes of the embedded cluster (default: 3).")
     package var nodes: Int?
 
-    @Option(help: "Seconds of each measured window (default: the suite's).")
+    @Option(help: "Seconds of each measured window (default: the suite's).", transform: TypedOption.seconds)
     package var duration: Double?
 
-    @Option(help: "Clients of the closed loops (default: 64).")
+    @Option(help: "Clients of the closed loops (default: 64).", transform: TypedOption.count)
     package var clients: Int?
 
-    @Option(help: "Bytes of a key-value value (default: 256).")
+    @Option(help: "Bytes of a key-value value (default: 256).", transform: TypedOption.bytes)
     var valueSize: Int?
 
-    @Option(help: "Partitions that ingest writes to at once (default: 6).")
+    @Option(help: "Partitions that ingest writes to at once (default: 6).", transform: TypedOption.count)
     package var partitions: Int?
 
-    @Option(help: "Faults to inject (default: 3, failover: 30).")
+    @Option(help: "Faults to inject (default: 3, failover: 30).", transform: TypedOption.count)
     package var trials: Int?
 
-    @Option(help: "The servers' disk I/O backend: posix, uring or auto.")
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.", transform: OptionValue.ioName)
     package var io: String?
 
-    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.")
+    @Option(help: "The allocator of the servers' stores: arena, jemalloc or system.", transform: TypedValue.word)
     package var allocator: String?
 
-    @Option(help: "The servers' storage engine: lsm or hashlog.")
+    @Option(help: "The servers' storage engine: lsm or hashlog.", transform: TypedValue.word)
     package var engine: String?
 
-    @Option(help: "How the servers talk to each other: tcp or grpc.")
+    @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
     package var transport: String?
 
     @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
@@ -65,14 +66,16 @@ package struct LabOptions: ParsableArguments {
             """)
     package var fault: String?
 
-    @Option(help: "Between the nodes: loopback, proxy (cuts, delays, breaks) or namespaces (cuts; needs root).")
+    @Option(
+        help: "Between the nodes: loopback, proxy (cuts, delays, breaks) or namespaces (cuts; needs root).",
+        transform: TypedValue.word)
     package var network: String?
 
     @Option(help: "Seed of keys, values and choices (default: random, printed).")
     package var seed: UInt64?
 
-    @Option(help: "Folder for results.")
-    package var results = "Results"
+    @Option(help: "Folder for results.", transform: TypedOption.path)
+    package var results: String = "Results"
 
     @Option(help: "A word to find the run by.")
     package var name: String?
@@ -118,7 +121,10 @@ package struct LabOptions: ParsableArguments {
 
     /// Splits the values of --fault into leader faults and disk faults.
     private func faults(_ kind: SuitePlan.Kind) -> (leader: [LeaderFault], disk: [String]) {
-        let words = (fault ?? "").split(separator: ",").map(String.init)
+        let words: [String] = TypedValue.list(fault ?? "").map { text in
+            let word: String = TypedValue.word(text)
+            return LeaderFault(rawValue: word) == nil ? text : word
+        }
         guard kind == .failover else { return ([], words) }
         return (words.compactMap(LeaderFault.init(rawValue:)), words.filter { LeaderFault(rawValue: $0) == nil })
     }
@@ -250,13 +256,15 @@ package struct LabOptions: ParsableArguments {
     package func externalTarget() throws(LoadGenError) -> Target? {
         if let scriptedServer { return .scripted(try SocketAddress(parsing: scriptedServer)) }
         guard let endpoints else { return nil }
-        let addresses = endpoints.split(separator: ",").map(String.init)
+        let addresses: [String] = TypedValue.list(endpoints)
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
         var resp: [SocketAddress] = []
-        for text in (respEndpoints ?? "").split(separator: ",") {
-            resp.append(try SocketAddress(parsing: String(text)))
+        for text in TypedValue.list(respEndpoints ?? "") {
+            resp.append(try SocketAddress(parsing: text))
         }
         guard respEndpoints == nil || !resp.isEmpty else { throw .usage("--resp-endpoints needs at least one address") }
+        var access: AccessOptions = self.access
+        if addresses.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
         ClusterAccess.current = try ClusterAccess(arguments: access.arguments)
         return .running(try RunningCluster(endpoints: addresses, resp: resp))
     }

@@ -2,6 +2,7 @@
 import ArgumentParser
 import Base
 import Glibc
+import UserInput
 
 /// How operations are spread over keys, as the generators of YCSB do it.
 enum KeyDistribution: Hashable, Sendable {
@@ -20,13 +21,15 @@ enum KeyDistribution: Hashable, Sendable {
 
     /// Nil for anything but ``form``.
     init?(parsing text: String) {
-        let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        let parts: [String] = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map {
+            TypedValue.word(String($0))
+        }
         let number = parts.count > 1 ? parts[1] : nil
         let skew = number.map { Double($0) ?? 0 } ?? Self.usualSkew
         let isSkew = skew > 0 && skew < 1
         switch parts[0] {
         case "uniform" where number == nil: self = .uniform
-        case "zipf" where isSkew: self = .zipf(skew: skew)
+        case "zipf" where isSkew, "zipfian" where isSkew: self = .zipf(skew: skew)
         case "latest" where isSkew: self = .latest(skew: skew)
         case "hotspot":
             let shares = (number ?? "20/80").split(separator: "/").compactMap { Double($0) }.map { $0 / 100 }

@@ -4,6 +4,7 @@
 import Base
 import LabKit
 import LoadCore
+import UserInput
 
 /// How many of a hundred operations are of each kind.
 package struct KeyValueMix: Hashable, Sendable {
@@ -27,9 +28,13 @@ package struct KeyValueMix: Hashable, Sendable {
 
     /// Nil for anything but ``form``.
     init?(parsing text: String) {
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let words = part.split(separator: "=", omittingEmptySubsequences: false)
-            guard words.count == 2, let share = Int(words[1]), (0...100).contains(share) else { return nil }
+        for part in TypedValue.list(text) {
+            let words: [String] = part.split(separator: "=", omittingEmptySubsequences: false).map {
+                TypedValue.word(String($0))
+            }
+            guard words.count == 2 else { return nil }
+            let number: Substring = words[1].dropLast(words[1].hasSuffix("%") ? 1 : 0)
+            guard let share = Int(number), (0...100).contains(share) else { return nil }
             switch words[0] {
             case "read": read = share
             case "update": update = share

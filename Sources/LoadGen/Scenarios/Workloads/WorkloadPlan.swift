@@ -3,6 +3,7 @@ package import ArgumentParser
 package import LabCluster
 import LabKit
 package import LoadCore
+import UserInput
 
 /// What is loaded. Letters are those of YCSB's core workloads.
 package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
@@ -54,11 +55,15 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         default: (mix?.text ?? "") + "; keys: " + distribution.text
         }
     }
+
+    package init?(argument: String) { self.init(typed: argument) }
 }
 
 /// What a producer waits for.
 enum Acks: String, ExpressibleByArgument, CaseIterable, Sendable {
     case none, leader, quorum
+
+    init?(argument: String) { self.init(typed: argument) }
 }
 
 package struct WorkloadPlan: Hashable, Sendable {
@@ -104,7 +109,7 @@ package struct WorkloadOptions: ParsableArguments {
             """)
     package var rate: String?
 
-    @Option(help: "Seconds before the measured window (default: 1).")
+    @Option(help: "Seconds before the measured window (default: 1).", transform: TypedOption.seconds)
     package var warmup: Double?
 
     @Option(
@@ -117,13 +122,13 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(help: "For keys: \(KeyDistribution.form) (default: the workload's).")
     var distribution: String?
 
-    @Option(help: "For keys: how many are written first (default: 200000).")
+    @Option(help: "For keys: how many are written first (default: 200000).", transform: TypedOption.count)
     package var keys: UInt32?
 
-    @Option(help: "For topics: bytes of a record's value (default: 100).")
+    @Option(help: "For topics: bytes of a record's value (default: 100).", transform: TypedOption.bytes)
     var recordSize: Int?
 
-    @Option(help: "For topics: records of a batch (default: 100).")
+    @Option(help: "For topics: records of a batch (default: 100).", transform: TypedOption.count)
     var batch: Int?
 
     @Option(help: "For produce: who has stored a batch when it counts: none, leader or quorum (default: quorum).")

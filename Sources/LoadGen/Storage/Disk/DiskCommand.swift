@@ -5,6 +5,7 @@ import FileIO
 package import IOBackend
 import LabKit
 package import LoadCore
+import UserInput
 
 /// What is done to the file.
 enum DiskPattern: String, ExpressibleByArgument, CaseIterable {
@@ -12,6 +13,8 @@ enum DiskPattern: String, ExpressibleByArgument, CaseIterable {
     case randread
     /// Sequential blocks, each durable before the next.
     case append
+
+    init?(argument: String) { self.init(typed: argument) }
 }
 
 /// The initial state of the file for `append`.
@@ -22,6 +25,8 @@ package enum DiskFileState: String, ExpressibleByArgument, CaseIterable {
     case preallocated
     /// Written before.
     case recycled
+
+    package init?(argument: String) { self.init(typed: argument) }
 }
 
 package struct DiskCommand: ParsableCommand, DirectCommand {
@@ -43,17 +48,19 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Requests that one system call hands to the ring.")
     var perEnter = 1
 
-    @Option(help: "Bytes of a request.")
-    var blockSize = 4096
+    @Option(help: "Bytes of a request.", transform: TypedOption.bytes)
+    var blockSize: Int = 4096
 
-    @Option(help: "Bytes of the file, of all --logs together.")
-    var fileSize = 512 << 20
+    @Option(help: "Bytes of the file, of all --logs together.", transform: TypedOption.bytes)
+    var fileSize: Int = 512 << 20
 
     @Option(help: "The file of an append at the start: growing, preallocated or recycled.")
     package var file = DiskFileState.recycled
 
-    @Option(help: "Logs that an append adds a block to in each turn, all of them given to the backend at once.")
-    var logs = 1
+    @Option(
+        help: "Logs that an append adds a block to in each turn, all of them given to the backend at once.",
+        transform: TypedOption.count)
+    var logs: Int = 1
 
     @Flag(help: "Append with one durable write (RWF_DSYNC) in place of a write and a sync.")
     var dsync = false
@@ -61,14 +68,14 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Send lone operations through the ring too.")
     var ringAlone = false
 
-    @Option(help: "Seconds to measure.")
-    package var seconds = 5.0
+    @Option(help: "Seconds to measure.", transform: TypedOption.seconds)
+    package var seconds: Double = 5.0
 
     @Option(help: "Seed of the random offsets.")
     package var seed: UInt64 = 1
 
-    @Option(help: "Folder of the file (default: one of its own, removed).")
-    package var folder = ".bench-data"
+    @Option(help: "Folder of the file (default: one of its own, removed).", transform: TypedOption.path)
+    package var folder: String = ".bench-data"
 
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false)
