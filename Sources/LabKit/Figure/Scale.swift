@@ -52,7 +52,8 @@ public struct Scale: Hashable, Sendable {
 
     /// A linear axis from 0 to a round number at or above `highest`.
     public static func fromZero(to highest: Double, from: Double, to: Double) -> Scale {
-        let top = highest.isFinite && highest > 0 ? highest : 1
+        // The step of a smaller domain would round to zero.
+        let top = highest.isFinite && highest > 1e-300 ? highest : 1
         let step = roundStep(top / 4)
         return Scale(.linear, 0...((top / step).rounded(.up) * step), from: from, to: to)
     }

@@ -4,6 +4,7 @@
 internal import Foundation
 internal import Glibc
 internal import Telemetry
+internal import UserInput
 
 /// One line of history.ndjson.
 public struct HistoryEntry: Codable, Hashable, Sendable {
@@ -100,9 +101,11 @@ public enum RunHistory {
         } else {
             try? file.seek(toOffset: 0)
         }
-        let text = String(decoding: (try? file.read(upToCount: bytesMax)) ?? Data(), as: UTF8.self)
-        let entries = text.split(separator: "\n").suffix(entriesMax).compactMap { line in
-            try? JSONDecoder().decode(HistoryEntry.self, from: Data(line.utf8))
+        let bytes: [UInt8] = Array((try? file.read(upToCount: bytesMax)) ?? Data())
+        let lines: [ArraySlice<UInt8>] = ((try? TextFile.decode(bytes)) ?? bytes).split(separator: UInt8(ascii: "\n"))
+        let entries: [HistoryEntry] = lines.suffix(entriesMax).compactMap { line in
+            guard let entry = try? JSONDecoder().decode(HistoryEntry.self, from: Data(line)) else { return nil }
+            return entry.metrics.allSatisfy { abs($0.value) <= StoredNumbers.magnitudeMax } ? entry : nil
         }
         let newest = Dictionary(entries.map { ($0.run, $0) }) { _, last in last }
         return newest.values.sorted { ($0.timestamp, $0.run) < ($1.timestamp, $1.run) }

@@ -99,8 +99,9 @@ private enum HistogramCode {
                 index += Int(-count)
                 continue
             }
-            guard index <= last, histogram.count <= UInt64(Int64.max) else {
-                throw LabError("a histogram has a count beyond its end")
+            guard index <= last else { throw LabError("a histogram has a count beyond its end") }
+            guard Double(histogram.count) + Double(count) <= StoredNumbers.magnitudeMax else {
+                throw LabError("a histogram has more values than a run can measure")
             }
             histogram.record(value(at: index, magnitude), times: UInt64(count))
             index += 1

@@ -32,19 +32,43 @@ public enum JSONReport {
     }
 
     /// Parses the text of run.json.
-    /// - Throws: ``LabError`` if the text is not a report or has another schema.
+    /// - Throws: ``LabError`` if the text is not a report, has another schema, or has a number beyond 10¹⁵.
     public static func decode(_ text: String) throws(LabError) -> RunReport {
+        guard !text.allSatisfy(\.isWhitespace) else { throw LabError("this is not a report of LoadGen: it is empty") }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         let report: RunReport
         do {
             report = try decoder.decode(RunReport.self, from: Data(text.utf8))
         } catch {
-            throw LabError("this is not a report of LoadGen: \(error)")
+            throw LabError("this is not a report of LoadGen: \(reason(error))")
         }
         guard report.schema == RunReport.schemaName else {
             throw LabError("this report has schema \(report.schema); this version reads \(RunReport.schemaName) only")
         }
+        if let path = StoredNumbers.firstExcess(in: report) {
+            throw LabError("\(path.dropFirst()) is beyond 1e15, which no run measures; the report is damaged")
+        }
         return report
+    }
+
+    private static func reason(_ error: any Error) -> String {
+        guard let error = error as? DecodingError else { return "\(error)" }
+        switch error {
+        case .keyNotFound(let key, let context): return "\(name(context.codingPath + [key])) is missing"
+        case .valueNotFound(_, let context): return "\(name(context.codingPath)) has no value"
+        case .typeMismatch(_, let context): return "\(name(context.codingPath)) has a value of the wrong kind"
+        case .dataCorrupted(let context) where !context.codingPath.isEmpty:
+            return "\(name(context.codingPath)) has a value that it can't have"
+        default: return "it is not JSON, is cut off, or has a number that does not fit its field"
+        }
+    }
+
+    private static func name(_ keys: [any CodingKey]) -> String {
+        var path: String = ""
+        for key in keys {
+            path += key.intValue.map { "[\($0)]" } ?? ".\(StoredNumbers.key(of: key.stringValue))"
+        }
+        return path.isEmpty ? "the text" : String(path.dropFirst())
     }
 }

@@ -68,7 +68,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         guard FileManager.default.fileExists(atPath: run, isDirectory: &isFolder), !isFolder.boolValue else {
             return try StoredRun.read(StoredRun.path(run, results: results))
         }
-        let text = String(decoding: FileManager.default.contents(atPath: run) ?? Data(), as: UTF8.self)
+        let text: String = try StoredRun.text(of: run)
         do {
             return try JSONReport.decode(Self.report(in: text))
         } catch {
@@ -78,7 +78,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
 
     /// The lines from a single `{` to a single `}`; the whole text if there are no such lines.
     static func report(in text: String) -> String {
-        let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+        let lines: [Substring] = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
         guard let first = lines.firstIndex(of: "{"), let last = lines.lastIndex(of: "}"), first < last else {
             return text
         }

@@ -96,8 +96,8 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         let folders = [place, "\(results)/compare/\(place)", "\(results)/peers/\(place)"]
         let files = [place] + folders.flatMap { [$0 + "/result.json", $0 + "/peers.json"] }
         for file in files where file.hasSuffix(".json") {
-            guard let data = FileManager.default.contents(atPath: file),
-                let report = ComparisonReport.decoded(data)
+            guard let text = try? StoredRun.text(of: file),
+                let report = ComparisonReport.decoded(Data(text.utf8))
             else { continue }
             var drawn = report
             if let rows { drawn.rows = try ComparisonFigure.choose(rows, among: report.rows) }

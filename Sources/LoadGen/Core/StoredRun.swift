@@ -1,9 +1,12 @@
 // Finds and reads the report of a run in a results folder.
 import Foundation
 package import LabKit
+import UserInput
 
 /// A run that LoadGen has written.
 package enum StoredRun {
+    static let bytesMax: Int = 256 << 20
+
     /// The file that holds a run.
     /// - Parameter run: an id, a folder, or the path of a run.json.
     package static func path(_ run: String, results: String) -> String {
@@ -14,13 +17,23 @@ package enum StoredRun {
     /// - Parameter path: a run.json or its folder.
     package static func read(_ path: String) throws(LoadGenError) -> RunReport {
         let file = path.hasSuffix(".json") ? path : path + "/run.json"
-        guard let data = FileManager.default.contents(atPath: file) else {
+        guard FileManager.default.fileExists(atPath: file) else {
             throw .usage("there is no run at \(file); give the id of a run, its folder, or its run.json")
         }
+        let json: String = try text(of: file)
         do {
-            return try JSONReport.decode(String(decoding: data, as: UTF8.self))
+            return try JSONReport.decode(json)
         } catch {
             throw .usage("\(file): \(error)")
+        }
+    }
+
+    /// Reads a stored result, also one that an editor or a shell has saved with a byte order mark or as UTF-16.
+    package static func text(of file: String) throws(LoadGenError) -> String {
+        do throws(InputError) {
+            return String(decoding: try TextFile.read(file, bytesMax: bytesMax), as: UTF8.self)
+        } catch {
+            throw .usage(error.description)
         }
     }
 }
