@@ -13,7 +13,8 @@ import SwiftProtobuf
 extension BrokerGRPCService {
     /// Pipelines produce requests up to the limits of `ProduceWindow`. Answers carry their request's ID and come in any
     /// order. Unless it breaks, the stream ends after the last answer: normally if the client closes its side, with the
-    /// refusal if access is denied, or with UNAVAILABLE if the server shuts down first.
+    /// refusal if access is denied or a message has too many elements, or with UNAVAILABLE if the server shuts down
+    /// first.
     func produceStream(
         request: RPCAsyncSequence<Strata_V1_ProduceRequest, any Error>,
         response: RPCWriter<Strata_V1_ProduceResponse>, context: ServerContext
@@ -34,7 +35,7 @@ extension BrokerGRPCService {
                     return true
                 }
                 // Wait for the writer only: the reader may still be waiting for an idle client.
-                var refusal: AccessRefusal?
+                var refusal: (any Error)?
                 var isWritten = false
                 while !isWritten, let result = await group.nextResult() {
                     // The batches before a refused one may be stored, so they get their answers first.
@@ -368,7 +369,10 @@ extension BrokerGRPCService {
 }
 
 extension Result<Bool, any Error> {
-    fileprivate var refusal: AccessRefusal? {
-        if case .failure(let error) = self { error as? AccessRefusal } else { nil }
+    /// The failure, if it refuses one message and leaves the stream able to answer.
+    fileprivate var refusal: (any Error)? {
+        guard case .failure(let error) = self else { return nil }
+        if error is AccessRefusal { return error }
+        return (error as? RPCError)?.code == .resourceExhausted ? error : nil
     }
 }

@@ -161,7 +161,12 @@ extension ServiceCall {
 
         func makeAsyncIterator() -> Requests { self }
 
-        func next() async throws -> RPCRequestPart<[UInt8]>? { try await call.read() }
+        /// Each message is checked here, in the service's task and outside the lock, just before it is decoded.
+        func next() async throws -> RPCRequestPart<[UInt8]>? {
+            let part: RPCRequestPart<[UInt8]>? = try await call.read()
+            if case .message(let bytes)? = part { try RequestShape.check(bytes, to: call.path) }
+            return part
+        }
     }
 
     private struct Responses: ClosableRPCWriterProtocol {
