@@ -137,9 +137,16 @@ extension AdminGRPCService {
 }
 
 extension [String: String] {
+    /// The most settings of one request.
+    private static let topicSettingsMax: Int = 256
+
     /// Parses the topic settings of a request.
     func asTopicSettings() -> Result<[TopicSettings.Change], RequestError> {
-        Result { () throws(RequestError) in
+        guard count <= Self.topicSettingsMax else {
+            return .failure(
+                .invalid(.invalidSetting, "a request takes at most \(Self.topicSettingsMax) settings, not \(count)"))
+        }
+        return Result { () throws(RequestError) in
             var changes: [TopicSettings.Change] = []
             for (name, value) in sorted(by: { $0.key < $1.key }) { changes.append(try .init(name: name, value: value)) }
             return changes

@@ -85,9 +85,18 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
         await commit([request])[0]
     }
 
+    /// The most commits of one CommitMany. Each gets its own answer, and may wait for its own coordinator.
+    static let commitsMax: Int = 16_384
+
     func commitMany(
         request: Strata_V1_CommitManyRequest, context: ServerContext
     ) async throws -> Strata_V1_CommitManyResponse {
+        guard request.commits.count <= Self.commitsMax else {
+            throw RequestError.invalid(
+                .batchTooLarge,
+                "a call takes at most \(Self.commitsMax) commits, not \(request.commits.count); send several"
+            ).status
+        }
         let answers = await commit(request.commits)
         return .with { $0.commits = answers }
     }
