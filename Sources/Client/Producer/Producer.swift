@@ -132,6 +132,11 @@ public final class Producer: Sendable {
 
     /// An upper bound for the record's encoded size. Throws if the record can't fit into a batch.
     private func byteCount(of record: OutgoingRecord) throws(ClientError) -> Int {
+        // The broker would refuse the other records of its batch too.
+        guard record.headers.count <= RecordLimits.headersPerRecordMax else {
+            let most: Int = RecordLimits.headersPerRecordMax
+            throw ClientError(.invalid, "the record has \(record.headers.count) headers; at most \(most) are allowed")
+        }
         var bytes = RecordBatch.recordOverheadBytes + (record.key?.count ?? 0) + (record.value?.count ?? 0)
         for header in record.headers {
             bytes += RecordBatch.headerOverheadBytes + header.name.utf8.count + (header.value?.count ?? 0)

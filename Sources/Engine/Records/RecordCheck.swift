@@ -2,6 +2,24 @@
 // Decompressed bytes arrive in chunks. It must never accept records that `RecordReader` can't read. Every produced
 // batch passes through it, so it may cost only a few nanoseconds per record.
 
+/// How many records and headers a batch may have. A header of two bytes takes dozens in memory.
+struct ElementLimits {
+    var records: Int = .max
+    var headers: Int = .max
+    var headersPerRecord: Int = .max
+
+    /// For a walk that builds nothing.
+    static var unlimited: ElementLimits { ElementLimits() }
+    /// For a reader, which holds the headers of one record at a time.
+    static var reading: ElementLimits { ElementLimits(headersPerRecord: RecordLimits.readableHeadersMax) }
+    /// For a new batch.
+    static var admission: ElementLimits {
+        ElementLimits(
+            records: RecordLimits.recordsPerBatchMax, headers: RecordLimits.headersPerBatchMax,
+            headersPerRecord: RecordLimits.headersPerRecordMax)
+    }
+}
+
 /// Walks the fields of records across chunk boundaries.
 struct RecordCheck {
     private var window: UnsafeRawBufferPointer
@@ -9,15 +27,20 @@ struct RecordCheck {
     /// Bytes in front of the window.
     private var before = 0
     private let chunks: RecordChunks?
+    private let limits: ElementLimits
+    /// The headers of the records so far.
+    private var headerCount: Int = 0
 
     /// Checks uncompressed records in place.
-    init(_ records: UnsafeRawBufferPointer) {
+    init(_ records: UnsafeRawBufferPointer, within limits: ElementLimits) {
+        self.limits = limits
         window = records
         chunks = nil
     }
 
     /// Records that are decompressed while they are checked.
-    init(_ chunks: RecordChunks) {
+    init(_ chunks: RecordChunks, within limits: ElementLimits) {
+        self.limits = limits
         window = UnsafeRawBufferPointer(start: nil, count: 0)
         self.chunks = chunks
     }
@@ -26,6 +49,7 @@ struct RecordCheck {
     /// - Returns: the newest of their timestamps.
     @discardableResult
     mutating func run(count: Int, baseTimestamp: Int64) throws(RecordsError) -> Int64 {
+        guard count <= limits.records else { throw Self.tooMany("the batch has \(count) records", limits.records) }
         var deltaMax = Int64.min
         // No short delta can overflow such a timestamp.
         let plainCount = baseTimestamp.magnitude < 1 << 62 ? count : 0
@@ -104,6 +128,14 @@ struct RecordCheck {
         guard headers >= 0, headers <= Int64(max(end - before - position, 0) / 2) else {
             throw Self.wrong("record \(index) claims \(headers) headers")
         }
+        // The record's length bounds `headers`, and the batch's bytes bound the sum.
+        headerCount += Int(headers)
+        guard Int(headers) <= limits.headersPerRecord else {
+            throw Self.tooMany("record \(index) has \(headers) headers", limits.headersPerRecord)
+        }
+        guard headerCount <= limits.headers else {
+            throw Self.tooMany("the first \(index + 1) records have \(headerCount) headers", limits.headers)
+        }
         for _ in 0..<headers {
             guard try field(before: end, index) else { throw Self.wrong("a header of record \(index) has no name") }
             try field(before: end, index)
@@ -170,6 +202,10 @@ struct RecordCheck {
         return false
     }
 
+    private static func tooMany(_ what: String, _ limit: Int) -> RecordsError {
+        RecordsError(.notAllowed, "\(what); at most \(limit) are allowed")
+    }
+
     private static func wrong(_ what: String) -> RecordsError {
         RecordsError(.invalidRecord, "the record batch contradicts itself: \(what); encode the batch again")
     }
@@ -179,16 +215,16 @@ extension RecordBatchView {
     /// Checks that the records fill the batch exactly and are what the header says, without keeping any. Compressed
     /// records are decompressed chunk by chunk.
     /// - Complexity: O(bytes), no allocation unless the batch is compressed.
-    public func checkRecords() throws(RecordsError) { _ = try newestOfCheckedRecords() }
+    public func checkRecords() throws(RecordsError) { _ = try newestOfCheckedRecords(within: .unlimited) }
 
     /// The newest timestamp of a stored batch's records. Earlier versions stored whatever the header claimed, so the
     /// header counts only if the records can't be read.
     /// - Complexity: that of ``checkRecords()``.
     package var newestTimestamp: Int64 {
-        usesAppendTime ? maxTimestamp : (try? newestOfCheckedRecords()) ?? maxTimestamp
+        usesAppendTime ? maxTimestamp : (try? newestOfCheckedRecords(within: .unlimited)) ?? maxTimestamp
     }
 
-    private func newestOfCheckedRecords() throws(RecordsError) -> Int64 {
+    private func newestOfCheckedRecords(within limits: ElementLimits) throws(RecordsError) -> Int64 {
         guard let codec = RecordCodec(rawValue: compression) else { throw unknownCodec }
         return try bytes.read { (raw) throws(RecordsError) in
             let records = UnsafeRawBufferPointer(rebasing: raw[BatchField.headerBytes...])
@@ -198,12 +234,15 @@ extension RecordBatchView {
                     .invalidRecord,
                     "the record batch claims \(count) records in \(raw.count) bytes; encode the batch again")
             }
-            var check = codec == .none ? RecordCheck(records) : RecordCheck(try RecordChunks(codec, records))
+            var check =
+                codec == .none
+                ? RecordCheck(records, within: limits) : RecordCheck(try RecordChunks(codec, records), within: limits)
             return try check.run(count: count, baseTimestamp: baseTimestamp)
         }
     }
 
-    /// Validates a produced batch before it is stored: framing, checksum, attributes and records.
+    /// Validates a produced batch before it is stored: framing, checksum, attributes, records, and the number of
+    /// records and headers.
     /// - Returns: the batch to store. If the header's max timestamp is not that of the records, it is a corrected copy.
     /// - Throws: ``RecordsError/Code/malformed`` or ``RecordsError/Code/checksum`` if bytes were lost or changed in
     ///   transit; another code if the content is invalid or not allowed.
@@ -211,7 +250,7 @@ extension RecordBatchView {
     public static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
         let view = try RecordBatchView(validating: bytes)
         try view.checkAttributes()
-        let newest = try view.newestOfCheckedRecords()
+        let newest = try view.newestOfCheckedRecords(within: .admission)
         guard newest != view.maxTimestamp else { return view }
         var corrected = bytes
         corrected.withUnsafeMutableBytes { raw in

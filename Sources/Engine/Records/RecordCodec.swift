@@ -27,6 +27,14 @@ public enum RecordLimits {
     public static let zstdWindowLogMax = 23
     /// The smallest encoding of a record: seven fields of one byte each.
     public static let recordBytesMin = 7
+    /// The most records of a new batch. Only a compressed batch has room for more.
+    package static let recordsPerBatchMax: Int = 1024 * 1024
+    /// The most headers of a new batch, in all its records.
+    package static let headersPerBatchMax: Int = 1024 * 1024
+    /// The most headers of one record of a new batch.
+    package static let headersPerRecordMax: Int = 64 * 1024
+    /// The most headers that a reader builds for one record. Earlier versions stored records with any number.
+    package static let readableHeadersMax: Int = 256 * 1024
     static let chunkBytes = 64 * 1024
 }
 

@@ -9,9 +9,11 @@ public struct RecordReader: Sendable {
     private var position: Int
     private var index = 0
     private let batch: RecordBatchView
+    private let buildsHeaders: Bool
 
-    init(_ batch: RecordBatchView) throws(RecordsError) {
+    init(_ batch: RecordBatchView, buildsHeaders: Bool) throws(RecordsError) {
         self.batch = batch
+        self.buildsHeaders = buildsHeaders
         guard let codec = RecordCodec(rawValue: batch.compression) else { throw batch.unknownCodec }
         if codec == .none {
             content = batch.bytes
@@ -21,8 +23,9 @@ public struct RecordReader: Sendable {
             position = 0
         }
         let start = position
+        let limits: ElementLimits = buildsHeaders ? .reading : .unlimited
         try content.read { (raw) throws(RecordsError) in
-            var check = RecordCheck(UnsafeRawBufferPointer(rebasing: raw[start...]))
+            var check = RecordCheck(UnsafeRawBufferPointer(rebasing: raw[start...]), within: limits)
             try check.run(count: batch.count, baseTimestamp: batch.baseTimestamp)
         }
     }
@@ -43,7 +46,7 @@ public struct RecordReader: Sendable {
 
     /// Returns the next record, or nil after the last one.
     public mutating func next() throws(RecordsError) -> Record? {
-        let (index, start) = (index, position)
+        let (index, start, buildsHeaders) = (index, position, buildsHeaders)
         guard index < batch.count else {
             guard position == content.count else {
                 throw RecordsError(.invalidRecord, "bytes follow the last record; encode the batch again")
@@ -52,7 +55,7 @@ public struct RecordReader: Sendable {
         }
         let (fields, end) = try content.read { (raw) throws(RecordsError) in
             var cursor = RecordCursor(raw, from: start)
-            return (try Self.record(&cursor, index), cursor.position)
+            return (try Self.record(&cursor, index, buildsHeaders: buildsHeaders), cursor.position)
         }
         position = end
         self.index += 1
@@ -68,7 +71,9 @@ public struct RecordReader: Sendable {
 
     private typealias Fields = (timestampDelta: Int64, key: Range<Int>?, value: Range<Int>?, headers: [RecordHeader])
 
-    private static func record(_ cursor: inout RecordCursor, _ index: Int) throws(RecordsError) -> Fields {
+    private static func record(
+        _ cursor: inout RecordCursor, _ index: Int, buildsHeaders: Bool
+    ) throws(RecordsError) -> Fields {
         guard let length = try cursor.length() else { throw wrong("a record has no length") }
         let end = cursor.position + length
         _ = try cursor.byte()
@@ -84,6 +89,7 @@ public struct RecordReader: Sendable {
         for _ in 0..<headerCount {
             guard let name = try cursor.field() else { throw wrong("a header of record \(index) has no name") }
             let value = try cursor.field()
+            guard buildsHeaders else { continue }
             headers.append(
                 RecordHeader(
                     key: String(decoding: cursor.bytes[name], as: UTF8.self),
@@ -100,10 +106,15 @@ public struct RecordReader: Sendable {
 
 extension RecordBatchView {
     /// Reads the records one after another.
-    /// - Throws: when any of them can't be read.
+    /// - Throws: when any of them can't be read, or has more than 262,144 headers.
     /// - Complexity: O(bytes), one pass over the records.
     public func reader() throws(RecordsError) -> RecordReader {
-        try RecordReader(self)
+        try RecordReader(self, buildsHeaders: true)
+    }
+
+    /// Reads the records with their headers left out, however many they have.
+    package func readerWithoutHeaders() throws(RecordsError) -> RecordReader {
+        try RecordReader(self, buildsHeaders: false)
     }
 
     /// All records in order. Keys and values share the batch's memory, or that of its decompressed records.

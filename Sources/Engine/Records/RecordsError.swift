@@ -12,7 +12,7 @@ public struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
         case unsupportedVersion
         /// The bytes are as they were sent, and the records are not what the header says.
         case invalidRecord
-        /// The batch has attributes or producer fields that a producer may not set.
+        /// The batch has attributes or producer fields that a producer may not set, or too many records or headers.
         case notAllowed
         /// The records are compressed and can't be decompressed: an unknown codec, damage, or more bytes than are
         /// allowed.

@@ -58,7 +58,7 @@ struct TimestampSearch {
     /// Returns the batch's first offset from `start` on that is not too old; `start` if only its header can be read.
     private func firstOffset(in batch: RecordBatchView, from start: UInt64) -> UInt64? {
         guard batch.newestTimestamp >= request.timestampMs else { return nil }
-        guard var reader = try? batch.reader() else { return start }
+        guard var reader = try? batch.readerWithoutHeaders() else { return start }
         while let record = try? reader.next() {
             if record.offset >= start, record.timestamp >= request.timestampMs { return record.offset }
         }

@@ -92,7 +92,7 @@ struct SegmentAges {
             let newest = batch.newestTimestamp
             note(newest)
             // A record in the future may hide a young one.
-            if !Self.counts(newest, arrival: arrival), var reader = try? batch.reader() {
+            if !Self.counts(newest, arrival: arrival), var reader = try? batch.readerWithoutHeaders() {
                 while let record = try? reader.next() { note(record.timestamp) }
             }
             age.readTo = end
