@@ -115,12 +115,18 @@ extension BrokerGRPCService {
         to response: RPCWriter<Strata_V1_LogEntry>
     ) async throws {
         var entries: [Strata_V1_LogEntry] = []
+        var bytes: Int = 0
         while let record = try reader.next() {
             guard record.offset >= offset else { continue }
             entries.append(Strata_V1_LogEntry(record, highWatermark: highWatermark))
-            guard entries.count == entriesPerWrite else { continue }
+            bytes += (record.key?.count ?? 0) + (record.value?.count ?? 0)
+            for header in record.headers {
+                bytes += MemoryLayout<Strata_V1_Header>.stride + header.key.utf8.count + (header.value?.count ?? 0)
+            }
+            guard entries.count == entriesPerWrite || bytes >= bytesPerWrite else { continue }
             try await response.write(contentsOf: entries)
             entries.removeAll(keepingCapacity: true)
+            bytes = 0
         }
         if !entries.isEmpty { try await response.write(contentsOf: entries) }
     }
@@ -148,6 +154,8 @@ extension BrokerGRPCService {
     }
 
     private static let entriesPerWrite = 512
+    /// The memory of decoded entries at which they are written, however few they are.
+    private static let bytesPerWrite: Int = 1024 * 1024
     private static let fetchBytesDefault: UInt32 = 1024 * 1024
     /// How long a fetch at the end waits for more.
     private static let followMilliseconds: UInt32 = 500
