@@ -311,7 +311,8 @@ extension BrokerService {
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
         guard let found = describe().topics.first(where: { $0.name == topic }) else {
-            return completion(.failure(.invalid(.unknownTopic, "there is no topic '\(topic)'; create it first")))
+            return completion(
+                .failure(.invalid(.unknownTopic, "there is no topic '\(topic.excerpt)'; create it first")))
         }
         guard let partition = found.partitions.first(where: { $0.partition == partition }) else {
             return completion(

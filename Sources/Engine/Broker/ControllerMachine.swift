@@ -261,7 +261,8 @@ extension BrokerLimits {
         guard allowed, !name.isEmpty, name.utf8.count <= topicNameBytesMax, name != ".", name != ".." else {
             return .invalid(
                 .invalidTopicName,
-                "topic name \"\(name)\" is not usable; use 1 to \(topicNameBytesMax) letters, digits, '.', '_' or '-'")
+                "topic name \"\(name.excerpt)\" is not usable; use 1 to \(topicNameBytesMax) letters, digits, "
+                    + "'.', '_' or '-'")
         }
         guard partitions >= 1, partitions <= most else {
             return .invalid(.invalidPartitions, "a topic has 1 to \(most) partitions, not \(partitions)")

@@ -34,7 +34,7 @@ extension ReplicatedBroker {
         guard factor > voters else { return nil }
         return .invalid(
             .invalidReplicationFactor,
-            "topic \(name) can't have \(factor) replicas of each partition: the cluster has \(voters) voting "
+            "topic \(name.excerpt) can't have \(factor) replicas of each partition: the cluster has \(voters) voting "
                 + "member\(voters == 1 ? "" : "s"); add members, or ask for fewer replicas")
     }
 
@@ -91,13 +91,15 @@ extension ReplicatedBroker: TopicAdministration {
             guard let member = all.member(spelled: node) else {
                 let names = all.members.map(\.member.name).joined(separator: ", ")
                 return completion(
-                    .failure(.invalid(.membership, "\(node) is not a member; the members are \(names)")))
+                    .failure(.invalid(.membership, "\(node.excerpt) is not a member; the members are \(names)")))
             }
             if !replicas.contains(member.member.id) { replicas.append(member.member.id) }
         }
         guard !replicas.isEmpty else {
             return completion(
-                .failure(.invalid(.invalidReplicationFactor, "name at least one node that holds \(name)-\(partition)")))
+                .failure(
+                    .invalid(
+                        .invalidReplicationFactor, "name at least one node that holds \(name.excerpt)-\(partition)")))
         }
         find(name, completion) { [self, replicas] topic in
             let command = ControllerCommand.topics(.place(id: topic.id, partition: partition, replicas: replicas))
@@ -149,16 +151,26 @@ extension ReplicatedBroker: TopicAdministration {
         _ name: String, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (TopicRecord) -> Void
     ) {
+        if let error = BrokerLimits.check(lengthOf: name) { return completion(.failure(error)) }
         catchUp(patience: Self.confirmationPatience) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
             if let topic = topics.record(name) { return found(topic) }
             completion(
-                .failure(.invalid(.unknownTopic, "there is no topic \(name); list the topics to see which there are")))
+                .failure(
+                    .invalid(.unknownTopic, "there is no topic \(name.excerpt); list the topics to see which there are")
+                ))
         }
     }
 }
 
 extension BrokerLimits {
+    /// Refuses a name that is too long for any topic. That needs no answer from the controller.
+    static func check(lengthOf topic: String) -> RequestError? {
+        guard topic.utf8.count > topicNameBytesMax else { return nil }
+        return .invalid(
+            .unknownTopic, "there is no topic \(topic.excerpt); a topic's name has at most \(topicNameBytesMax) bytes")
+    }
+
     /// Refuses the internal topic, which belongs to consumer groups: it holds no records, and lives as long as they do.
     static func check(access topic: String) -> RequestError? {
         guard topic == TopicRecord.consumerGroups else { return nil }

@@ -325,7 +325,9 @@ public final class ReplicatedBroker: BrokerService {
         _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ found: @escaping @Sendable (GroupID) -> Void
     ) {
-        if let error = BrokerLimits.check(access: topic) { return completion(.failure(error)) }
+        if let error = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
+            return completion(.failure(error))
+        }
         if let group = topics.record(topic)?.group(of: partition) { return found(group) }
         catchUp(patience: patience) { [self] result in
             if case .failure(let error) = result { return completion(.failure(error)) }
@@ -334,7 +336,7 @@ public final class ReplicatedBroker: BrokerService {
                 .failure(
                     .invalid(
                         .unknownTopic,
-                        "there is no topic \(topic) on \(member.name); create it first, or list the topics"
+                        "there is no topic \(topic.excerpt) on \(member.name); create it first, or list the topics"
                     )))
         }
     }

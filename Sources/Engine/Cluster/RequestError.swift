@@ -47,14 +47,14 @@ public struct MemberAddress: Hashable, Sendable {
 }
 
 extension RequestError: CustomStringConvertible {
-    /// The error message for the client.
+    /// The error message for the client. A refusal that repeats a very long name is shortened.
     public var description: String {
         switch self {
         case .notLeader(let leader?): "this node does not lead; ask \(leader.name) at \(leader.address)"
         case .notLeader(nil): "no leader is known yet; try again in a moment"
-        case .unavailable(let why): "unavailable, nothing was written: \(why)"
+        case .unavailable(let why): "unavailable, nothing was written: \(why.withoutLongMiddle)"
         case .unknown(let why): "outcome unknown, the write may have been applied: \(why)"
-        case .invalid(_, let why): why
+        case .invalid(_, let why): why.withoutLongMiddle
         case .storage(let why): "storage failed: \(why)"
         }
     }

@@ -64,7 +64,7 @@ final class GroupTopics: TopicDirectory {
 
     func partition(_ number: UInt32, of topic: String) throws(RequestError) -> TopicPartition {
         guard let record = topics.record(topic) else {
-            throw .invalid(.unknownTopic, "there is no topic \(topic); list the topics to see which there are")
+            throw .invalid(.unknownTopic, "there is no topic \(topic.excerpt); list the topics to see which there are")
         }
         guard number < record.partitionCount else {
             throw .invalid(.unknownTopic, "topic \(topic) has no partition \(number); it has \(record.partitionCount)")

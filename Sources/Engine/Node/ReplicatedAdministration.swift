@@ -35,14 +35,20 @@ public final class ReplicatedAdministration: ClusterAdministration {
         }
     }
 
+    /// No member has a longer name: its handshake would be refused.
+    private static let nameBytesMax: Int = 1024
+
     /// Proposes a membership change to the controller, and completes with its log index.
     public func change(
         _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         switch command {
         case .remove(let name), .setRole(let name, _):
+            guard name.utf8.count <= Self.nameBytesMax else {
+                return completion(.failure(.invalid(.membership, "\(name.excerpt) is not a member")))
+            }
             guard members.current.member(named: name) == members.current.member(spelled: name) else {
-                return completion(.failure(.invalid(.membership, "\(name) is not a member; names are ASCII")))
+                return completion(.failure(.invalid(.membership, "\(name.excerpt) is not a member; names are ASCII")))
             }
         case .add, .move: break
         }
@@ -58,7 +64,8 @@ public final class ReplicatedAdministration: ClusterAdministration {
     ) {
         guard let target = members.current.member(spelled: name) else {
             let names = members.current.members.map(\.member.name).joined(separator: ", ")
-            return completion(.failure(.invalid(.membership, "\(name) is not a member; the members are \(names)")))
+            return completion(
+                .failure(.invalid(.membership, "\(name.excerpt) is not a member; the members are \(names)")))
         }
         guard target.role == .voter else {
             return completion(.failure(.invalid(.membership, "\(name) is a learner and can't lead; promote it first")))

@@ -30,7 +30,7 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
         guard let group = GroupID(parsing: request.group) else {
             throw RPCError(
                 code: .invalidArgument,
-                message: "'\(request.group)' is not a group; write controller, keyvalue or partition-16")
+                message: "'\(request.group.excerpt)' is not a group; write controller, keyvalue or partition-16")
         }
         let copy = try await pending.run(.read, within: Self.beginMilliseconds) {
             backups.backup(group, completion: $0)

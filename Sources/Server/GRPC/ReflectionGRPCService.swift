@@ -1,5 +1,6 @@
 // Server reflection: tells grpcurl, Postman and the like which services there are and what their messages look like, so
 // that nobody needs the .proto files. It answers from compiled descriptors and never asks the node.
+import Cluster
 import Foundation
 import GRPCCore
 import GRPCProtobuf
@@ -102,8 +103,8 @@ package struct DescriptorIndex: Sendable {
         switch question.messageRequest {
         case .listServices:
             answer.listServicesResponse.service = services.map { name in .with { $0.name = name } }
-        case .fileByFilename(let name): describe(name, "file '\(name)'")
-        case .fileContainingSymbol(let name): describe(declared[name], "service, method or type '\(name)'")
+        case .fileByFilename(let name): describe(name, "file '\(name.excerpt)'")
+        case .fileContainingSymbol(let name): describe(declared[name], "service, method or type '\(name.excerpt)'")
         case .fileContainingExtension, .allExtensionNumbersOfType: refuse(.notFound, "there are no extensions")
         case nil: refuse(.invalidArgument, "the request asks for nothing that this server knows")
         }

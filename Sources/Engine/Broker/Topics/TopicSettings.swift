@@ -156,8 +156,8 @@ public struct TopicSettings: Hashable, Sendable {
                 guard let policy = FlushPolicy.allCases.first(where: { $0.name == text }) else {
                     throw .invalid(
                         .invalidSetting,
-                        "flush can't be \"\(text)\"; give sync (on disk before a record is acknowledged), interval "
-                            + "(once a second) or os (when the system writes it)")
+                        "flush can't be \"\(text.excerpt)\"; give sync (on disk before a record is acknowledged), "
+                            + "interval (once a second) or os (when the system writes it)")
                 }
                 value = policy.rawValue
                 return
@@ -170,7 +170,7 @@ public struct TopicSettings: Hashable, Sendable {
                 let most = key.mayBeUnlimited ? "more, or -1 for no bound" : "\(key.range.upperBound)"
                 throw .invalid(
                     .invalidSetting,
-                    "\(name) can't be \"\(text)\"; give a number from \(key.range.lowerBound) to \(most)")
+                    "\(name) can't be \"\(text.excerpt)\"; give a number from \(key.range.lowerBound) to \(most)")
             }
             value = number
         }
@@ -183,7 +183,8 @@ public struct TopicSettings: Hashable, Sendable {
                         + "replicas has it on disk, never by fewer; leave it out")
             }
             let names = Key.allCases.map(\.name).joined(separator: ", ")
-            return .invalid(.invalidSetting, "there is no setting \"\(name)\"; the settings of a topic are \(names)")
+            return .invalid(
+                .invalidSetting, "there is no setting \"\(name.excerpt)\"; the settings of a topic are \(names)")
         }
 
         /// Whether the value is in the setting's range.

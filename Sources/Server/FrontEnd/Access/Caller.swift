@@ -2,6 +2,7 @@
 // a changed password or a revoked token ends the rights of open connections and running streams too. A caller must
 // never keep a right that the table has taken away.
 package import AccessControl
+import Cluster
 import ServerConfig
 import Synchronization
 
@@ -136,7 +137,7 @@ package final class Caller: Sendable {
         }
         if isAllowed(grants) { return }
         let sentence =
-            "\(title) lacks the permission \(action.name):\(resource()); "
+            "\(title) lacks the permission \(action.name):\(resource().excerpt); "
             + "ask an administrator for it"
         throw refuse(AccessRefusal(.denied, sentence), action.name, resource())
     }

@@ -39,9 +39,9 @@ package struct PeerService: Strata_V1_Peer.SimpleServiceProtocol {
         let refusal =
             request.identity.formRefusal ?? tooOld ?? request.identity.timingRefusal(directory.timing)
             ?? directory.hear(view, mayApply: true)
-        if let refusal, refused.isWorthALine(request.identity.address, refusal.why, now: MonotonicClock.now()) {
-            logger.warning(
-                "refused a peer", metadata: ["peer": "\(request.identity.address)", "why": "\(refusal.why)"])
+        let address: String = request.identity.address.excerpt
+        if let refusal, refused.isWorthALine(address, refusal.why, now: MonotonicClock.now()) {
+            logger.warning("refused a peer", metadata: ["peer": "\(address)", "why": "\(refusal.why)"])
         }
         if let refusal, let accepted { connections.recordRefusal(of: accepted, why: refusal.why) }
         if refusal == nil {
