@@ -62,6 +62,9 @@ package struct BackupPlan: Sendable {
         }
     }
 
+    /// The number of groups in the cluster; 0 until the plan has learned the controller's state.
+    package var groupCount: Int { places.count }
+
     /// False for a partition whose topic was deleted.
     package func exists(_ group: GroupID) -> Bool { group == .controller || places[group] != nil }
 

@@ -20,6 +20,7 @@ final class ClusterCopy {
 
     private let client: StrataClient
     private let folder: BackupFolder
+    private let progress: BackupProgress?
     private var plan = BackupPlan()
     private var copied: [GroupID: BackupManifest.Group] = [:]
     /// By address: whether the node gave the last copy that it was asked for.
@@ -27,8 +28,9 @@ final class ClusterCopy {
     /// The members as an endpoint knows them, if it can't give the controller.
     private var toldMembers: [String] = []
 
-    init(client: StrataClient, folder: BackupFolder) {
+    init(client: StrataClient, folder: BackupFolder, progress: BackupProgress? = nil) {
         self.client = client
+        self.progress = progress
         self.folder = folder
     }
 
@@ -38,6 +40,7 @@ final class ClusterCopy {
             while let part = plan.next() {
                 begun.append(part)
                 try await copy(part)
+                progress?.note(copiedGroups: copied.count, of: plan.groupCount)
             }
             for part in begun where !plan.exists(part.group) {
                 copied[part.group] = nil
@@ -130,7 +133,10 @@ final class ClusterCopy {
         try folder.fileSystem.removeTree(target)
         try folder.fileSystem.createDirectory(target)
         let writer = CopyWriter(folder: target, fileSystem: folder.fileSystem)
-        let copy = try await client.copyGroup("\(id)", from: member) { try writer.write($1, to: $0) }
+        let copy = try await client.copyGroup("\(id)", from: member) { [progress] name, bytes in
+            try writer.write(bytes, to: name)
+            progress?.add(bytes: bytes.count)
+        }
         try writer.finish(copy.files.map(\.name))
         for file in copy.files {
             let written = try SnapshotManifest.File(file.name, in: target, folder.fileSystem)
