@@ -19,15 +19,8 @@ package struct GroupsCommand: AsyncParsableCommand {
         func run() async throws {
             try await broker.withClient { client in
                 var table = TextTable(["group", "state", "members", "lag"], rightAligned: [2, 3])
-                var groups: [GroupDetails] = []
-                for group in try await client.groups() {
-                    do throws(ClientError) {
-                        groups.append(try await client.describeGroup(group.name))
-                    } catch {
-                        // It may have been deleted since it was listed.
-                        guard error.code == .unknownGroup else { throw error }
-                    }
-                }
+                let names: [String] = try await client.groups().map(\.name)
+                let groups: [GroupDetails] = try await Self.describeEach(names) { try await client.describeGroup($0) }
                 let topics = try await GroupTopics(of: groups, client)
                 for group in groups {
                     var lag = Lag()
@@ -37,6 +30,30 @@ package struct GroupsCommand: AsyncParsableCommand {
                     table.add([group.info.name, group.info.state, "\(group.info.memberCount)", cell(lag.exactRecords)])
                 }
                 StandardOutput.write(table)
+            }
+        }
+
+        /// The most groups that are asked for at a time.
+        static let requestsMax: Int = 32
+
+        /// Describes groups concurrently, and returns them in the order of `names`. Leaves out deleted groups.
+        static func describeEach<Details: Sendable>(
+            _ names: [String], by describe: @escaping @Sendable (String) async throws -> Details
+        ) async throws -> [Details] {
+            try await withThrowingTaskGroup(of: (Int, Details?).self, returning: [Details].self) { tasks in
+                var found: [Details?] = Array(repeating: nil, count: names.count)
+                for (place, name) in names.enumerated() {
+                    if place >= requestsMax, let answer = try await tasks.next() { found[answer.0] = answer.1 }
+                    tasks.addTask {
+                        do {
+                            return (place, try await describe(name))
+                        } catch let error as ClientError where error.code == .unknownGroup {
+                            return (place, nil)
+                        }
+                    }
+                }
+                while let answer = try await tasks.next() { found[answer.0] = answer.1 }
+                return found.compactMap { $0 }
             }
         }
     }
