@@ -18,7 +18,9 @@ extension LSMStore {
             guard UInt64(batch.count) <= SkipList.sequenceMax - writer.sequence else {
                 throw .exhausted("2^56 operations were applied, which is the limit: copy the data into a new store")
             }
-            insert(batch, into: writer.active, firstSequence: first)
+            let deletes: UInt64 = insert(batch, into: writer.active, firstSequence: first)
+            writer.counts.deletes &+= deletes
+            writer.counts.entries &+= UInt64(batch.count)
             writer.sequence += UInt64(batch.count)
             writer.applied = position
             if sealedCount.load(ordering: .relaxed) > 0 { paceOverlap(filled: writer.active.list.usedBytes) }
@@ -27,7 +29,9 @@ extension LSMStore {
         }
     }
 
-    private func insert(_ batch: WriteBatch, into memtable: MemTable, firstSequence: UInt64) {
+    /// - Returns: the number of deletes in the batch.
+    private func insert(_ batch: WriteBatch, into memtable: MemTable, firstSequence: UInt64) -> UInt64 {
+        var deletes: UInt64 = 0
         let bytes = batch.bytes.span.bytes
         let inserted = bytes.withUnsafeBytes { buffer in
             var cursor = BatchCursor(buffer)
@@ -42,11 +46,13 @@ extension LSMStore {
                     : memtable.insert(
                         key: operation.key, sequence: sequence, kind: operation.kind, value: operation.value)
                 precondition(fits, "a memtable has the room that was reckoned for the batch")
+                if operation.kind != .put { deletes &+= 1 }
                 sequence += 1
             }
             return cursor.seen
         }
         precondition(inserted == batch.count, "a batch holds as many operations as it counts")
+        return deletes
     }
 
     /// Also inserts a point delete of the first key, so that a memtable or table with range deletes is never empty.
@@ -72,6 +78,7 @@ extension LSMStore {
                 version: view.version)
         }
         writer.active = fresh
+        writer.counts = MemTableCounts()
         writer.memtables += 1
     }
 }

@@ -6,6 +6,8 @@ internal import Synchronization
 
 extension LSMStore {
     /// Flushes one sealed memtable or runs one compaction step; returns false if there is nothing to do now.
+    ///
+    /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the memtable.
     public func performMaintenance() throws(StorageError) -> Bool {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             superVersions.reclaim()
@@ -27,9 +29,14 @@ extension LSMStore {
                 maintenance.compactionPause -= 1
                 return false
             }
-            guard let plan = CompactionPlan.next(view.version, options: options) else { return false }
-            try begin(plan, view.version, &maintenance)
-            return true
+            var plan: CompactionPlan? = CompactionPlan.next(view.version, options: options)
+            if plan == nil { plan = planForDeletes(view.version, &maintenance) }
+            if let plan {
+                try begin(plan, view.version, &maintenance)
+                return true
+            }
+            guard maintenance.pace.endsPeriod(at: lastSequence) else { return false }
+            return sealForDeletes(view.version, isQuiet: maintenance.pace.isQuiet)
         }
     }
 

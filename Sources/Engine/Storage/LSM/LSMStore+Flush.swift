@@ -119,6 +119,7 @@ extension LSMStore {
             throw error
         }
         maintenance.state = next
+        maintenance.emptySearch = nil
         replaceSuperVersion(install)
         superVersions.reclaim()
     }

@@ -45,6 +45,7 @@ public final class LSMStore: KeyValueStore {
     /// The state of the thread that applies.
     struct Writer: Sendable {
         var active: MemTable
+        var counts: MemTableCounts = MemTableCounts()
         var sequence: UInt64
         var applied: LogPosition
         /// Memtables made so far; varies the skip lists' seeds.
@@ -68,6 +69,9 @@ public final class LSMStore: KeyValueStore {
         var compactionPause = 0
         /// Bytes that compactions have written since the store was opened.
         var compactedBytes: UInt64 = 0
+        var pace: WritePace = WritePace()
+        /// The last search for deletes, if it found nothing and the tables have not changed since.
+        var emptySearch: DeleteSearch?
         var lock: any DirectoryLock
 
         init(manifest: Manifest, state: ManifestState, lock: any DirectoryLock) {

@@ -40,6 +40,19 @@ final class MemTable: Sendable {
     /// False without an index, or after it has given up.
     var hasWorkingIndex: Bool { index.isOn }
 
+    /// Counts the entries within `ranges`, and stops at `limit`.
+    func entries(in ranges: RangeTombstones, atMost limit: UInt64) -> UInt64 {
+        var count: UInt64 = 0
+        for fragment in ranges.fragments where count < limit {
+            var node: SkipListNode = fragment.start.withUnsafeBytes { list.firstNode(from: $0) }
+            while node != 0, count < limit, fragment.end.withUnsafeBytes({ compare(list.key(of: node), $0) }) < 0 {
+                count += 1
+                node = list.node(after: node)
+            }
+        }
+        return count
+    }
+
     /// What the memtable knows about a key: a node of ``list``, or that it is deleted.
     enum Answer {
         case absent
@@ -79,6 +92,13 @@ final class MemTable: Sendable {
         guard let covered = deletes.fragments?.newest(over: key, upTo: sequence), covered > 0 else { return false }
         return node == 0 || list.sequence(of: node) < covered
     }
+}
+
+/// The operations that a memtable has taken.
+struct MemTableCounts: Sendable {
+    var entries: UInt64 = 0
+    /// A range delete counts as one.
+    var deletes: UInt64 = 0
 }
 
 /// A memtable that takes no more writes, with the log position and sequence at which it was sealed.

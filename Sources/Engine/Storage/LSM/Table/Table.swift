@@ -117,6 +117,13 @@ final class Table: Sendable {
         return walk.partStart + part.lowerBound(key)
     }
 
+    /// Estimates the share of the entries that come before `key`, from 0 to 1. Reads nothing from the disk.
+    func share(before key: [UInt8]) -> Double {
+        if metadata.largest.lexicographicallyPrecedes(key) { return 1 }
+        let row: Int = key.withUnsafeBytes { indexView.value.lowerBound($0) }
+        return Double(row) / Double(max(1, indexView.value.count))
+    }
+
     /// Parts that the index consists of; 0 when it is one block.
     var indexParts: Int { partEnds?.count ?? 0 }
 

@@ -1,0 +1,53 @@
+// Deletes start flushes and compactions of their own, so that a store gives space back and scans get fast again without
+// further writes. This work comes last: it begins only when no memtable is full and no level is too large.
+internal import FileIO
+internal import Synchronization
+
+/// Remembers a search for deletes that found nothing, so that an idle store does not repeat it.
+struct DeleteSearch: Equatable, Sendable {
+    let isQuiet: Bool
+    let oldestSnapshot: UInt64?
+}
+
+extension LSMStore {
+    /// The next compaction that deletes make due, if any.
+    func planForDeletes(_ version: Version, _ maintenance: inout Maintenance) -> CompactionPlan? {
+        let living: [UInt64] = snapshots.all
+        let search: DeleteSearch = DeleteSearch(isQuiet: maintenance.pace.isQuiet, oldestSnapshot: living.first)
+        guard search != maintenance.emptySearch else { return nil }
+        let plan: CompactionPlan? = CompactionPlan.forDeletes(
+            version, rule: DeleteRule(version, isQuiet: search.isQuiet), stripes: SnapshotStripes(living),
+            options: options)
+        if plan == nil { maintenance.emptySearch = search }
+        return plan
+    }
+
+    /// Seals the active memtable before it is full, if its deletes are worth the flush and the compaction of level 0.
+    /// - Returns: whether it was sealed.
+    func sealForDeletes(_ version: Version, isQuiet: Bool) -> Bool {
+        let (table, counts, bytes): (MemTable, MemTableCounts, UInt64) = writer.withLock {
+            ($0.active, $0.counts, UInt64($0.active.list.usedBytes))
+        }
+        guard counts.deletes > 0 else { return false }
+        let base: Int = LevelTargets(version, options: options).base
+        let rule: DeleteRule = DeleteRule(version, isQuiet: isQuiet, memtable: (counts.entries, bytes))
+        let needed: UInt64 = rule.deletesNeeded(
+            toRewrite: counts.entries &+ version.levels[0].entries &+ version.levels[base].entries)
+        var deleted: UInt64 = counts.deletes
+        if deleted < needed, let ranges = table.deletes.fragments {
+            deleted &+= version.estimatedEntries(in: ranges, upTo: .max)
+            deleted &+= table.entries(in: ranges, atMost: needed)
+        }
+        guard deleted >= needed, hasRoom(toRewrite: bytes, in: directory, fileSystem) else { return false }
+        return writer.withLock { (writer) -> Bool in
+            guard writer.active === table else { return false }
+            do throws(StorageError) {
+                try seal(&writer, roomFor: 0)
+                return true
+            } catch {
+                // There is no memory for a new memtable. The next period tries again.
+                return false
+            }
+        }
+    }
+}
