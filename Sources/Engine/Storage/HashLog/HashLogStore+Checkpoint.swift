@@ -12,14 +12,17 @@ extension HashLogStore {
         }
     }
 
-    /// Checkpoints newly sealed files or runs one merge step; returns false if there was nothing to do.
+    /// Checkpoints newly sealed files, or runs one step of a merge or of shrinking the index; returns false if there
+    /// was nothing to do.
+    ///
+    /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the active file.
     public func performMaintenance() throws(StorageError) -> Bool {
         try maintenance.withLock { (maintenance) throws(StorageError) in
             let sealed = state.withLock { state in
                 state.files.values.contains { $0.isSealed && !$0.isSettled && !$0.isDraft }
             }
             let mayMerge = !isMergePutOff.load(ordering: .relaxed) && (maintenance.merge != nil || hasMergeWork())
-            if !sealed, !mayMerge { return false }
+            if !sealed, !mayMerge { return giveBack(&maintenance) }
             if let failure = maintenance.failure { throw failure }
             if sealed {
                 try checkpoint(&maintenance)

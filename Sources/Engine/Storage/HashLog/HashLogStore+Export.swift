@@ -19,7 +19,7 @@ extension HashLogStore {
         }
     }
 
-    private func closeActiveFile() throws(StorageError) {
+    func closeActiveFile() throws(StorageError) {
         try state.withLock { (state) throws(StorageError) in
             if let failure = state.failure { throw failure }
             guard state.active != 0 else { return }

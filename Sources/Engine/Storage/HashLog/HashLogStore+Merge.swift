@@ -29,7 +29,10 @@ extension HashLogStore {
     private static let victimsMax = 16
 
     func hasMergeWork() -> Bool {
-        state.withLock { pickVictims($0) }.isEmpty == false
+        state.withLock { (state) -> Bool in
+            if !pickVictims(state).isEmpty { return true }
+            return pickFileToPurge(state) != nil
+        }
     }
 
     func mergeStep(_ maintenance: inout Maintenance) throws(StorageError) {
@@ -98,19 +101,26 @@ extension HashLogStore {
         return dead.isEmpty && victims.count < 2 ? [] : victims
     }
 
-    private func startMerge() throws(StorageError) -> MergeJob {
+    /// Returns nil if writes have made the merge needless meanwhile.
+    private func startMerge() throws(StorageError) -> MergeJob? {
         var draft: (number: UInt32, base: UInt64, victims: [UInt32], droppable: UInt64)?
+        var purged: UInt64 = 0
         try state.withLock { (state) throws(StorageError) in
-            let victims = pickVictims(state)
+            var victims: [UInt32] = pickVictims(state)
+            let isPurge: Bool = victims.isEmpty
+            if isPurge, let file = pickFileToPurge(state) { victims = [file] }
             guard !victims.isEmpty else { return }
             let number = state.nextNumber
             guard number < KeySlot.removed else { throw .exhausted(Self.lacksNumbers) }
             state.nextNumber += 1
             let bases = victims.compactMap { state.files[$0]?.data.baseSequence }
-            let others = state.files.filter { !victims.contains($0.key) }.map { $0.value.data.baseSequence }
+            let others = state.files.filter { !victims.contains($0.key) }.map {
+                isPurge ? $0.value.firstHidingSequence : $0.value.data.baseSequence
+            }
+            purged = state.sequence
             draft = (number, bases.min() ?? 0, victims, others.min().map { $0 &- 1 } ?? .max)
         }
-        guard let draft else { preconditionFailure("a merge is started when there is something to merge") }
+        guard let draft else { return nil }
         let file = try disk { () throws(FileIOError) -> any File in
             let file = try fileSystem.open(path(.data(draft.number)), .create)
             try file.write(bytes: DataFile.header(number: draft.number, baseSequence: draft.base, store: store), at: 0)
@@ -121,6 +131,7 @@ extension HashLogStore {
         state.withLock { state in
             var file = FileState(data: data, bytes: bytes, sequenceMax: draft.base)
             file.isDraft = true
+            file.purgedSequence = purged
             state.files[draft.number] = file
         }
         return MergeJob(

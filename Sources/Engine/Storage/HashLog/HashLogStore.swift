@@ -61,12 +61,18 @@ public final class HashLogStore: KeyValueStore {
         var isDraft = false
         /// Durable bytes.
         var syncedBytes: UInt64 = 0
+        /// No delete up to this sequence hides a record of this file, because a later merge wrote it. Not stored.
+        var purgedSequence: UInt64 = 0
+
+        /// The oldest delete that may hide a record of this file.
+        var firstHidingSequence: UInt64 { max(data.baseSequence, purgedSequence + 1) }
     }
 
     /// The state of the thread that runs maintenance.
     struct Maintenance: ~Copyable, Sendable {
         var lock: any DirectoryLock
         var merge: MergeJob?
+        var pace: WritePace = WritePace()
         var failure: StorageError?
 
         init(lock: any DirectoryLock) {

@@ -97,6 +97,8 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     /// Slots cleared per step: clearing a table of twice the size takes no longer than moving the old one.
     static let clearSlots = 256
     static let capacityMin = 1024
+    /// Steps in one call of ``shrink()``.
+    static let shrinkSteps: Int = 256
 
     init(source: PageSource) throws(StorageError) {
         table = try SlotTable(capacity: Self.capacityMin, source: source)
@@ -120,6 +122,17 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         for _ in 0..<added { try advance() }
         // This loop runs only for a batch that is large relative to the table.
         while (max(table.used, count) + added) * 4 > table.capacity * 3 { try advance(force: true) }
+    }
+
+    /// Does one bounded step toward a smaller table, if at most 1/16 of the slots are live.
+    /// - Returns: false if there is nothing to do.
+    mutating func shrink() throws(StorageError) -> Bool {
+        let isSparse: Bool = count * 16 <= table.capacity && table.capacity / 4 >= Self.capacityMin
+        guard isSparse || (old?.capacity ?? 0) > table.capacity else { return false }
+        // A quarter of the size has room for the keys that writers can add before all are moved.
+        if old == nil, next == nil { next = try SlotTable(capacity: table.capacity / 4, source: source) }
+        for _ in 0..<Self.shrinkSteps where old != nil || next != nil { try advance() }
+        return true
     }
 
     private mutating func advance(force: Bool = false) throws(StorageError) {
