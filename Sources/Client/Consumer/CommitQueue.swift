@@ -24,6 +24,8 @@ final class CommitQueue: Sendable {
     private static let callsMax = 2
     /// Commits in one call.
     private static let commitsMax = 1_000
+    /// The offsets at which a call takes no further commit. A server refuses a request with 300,000 elements.
+    private static let offsetsMax: Int = 100_000
     /// How long a call lingers if the last call carried several commits. Otherwise the first member to get its response
     /// would send its next commit alone, and all others would wait for that call.
     private static let linger = Duration.milliseconds(1)
@@ -86,7 +88,12 @@ final class CommitQueue: Sendable {
     private func next(_ address: String) -> [Item]? {
         lanes.withLock { lanes in
             guard var lane = lanes.removeValue(forKey: address) else { return nil }
-            let items = Array(lane.waiting.prefix(Self.commitsMax))
+            var offsets: Int = 0
+            let items = Array(
+                lane.waiting.prefix(Self.commitsMax).prefix { item in
+                    defer { offsets += item.request.offsets.count }
+                    return offsets < Self.offsetsMax
+                })
             lane.waiting.removeFirst(items.count)
             lane.hasCompany = items.count > 1
             if items.isEmpty { lane.callsUnderWay -= 1 }

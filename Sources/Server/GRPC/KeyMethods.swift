@@ -32,7 +32,9 @@ enum KeyMethod: CaseIterable {
     private typealias Methods = Strata_V1_KeyValue.Method
 
     static let byPath: [String: KeyMethod] = Dictionary(
-        uniqueKeysWithValues: allCases.map { ("/" + $0.descriptor.fullyQualifiedMethod, $0) })
+        uniqueKeysWithValues: allCases.map { ($0.path, $0) })
+
+    private var path: String { "/" + descriptor.fullyQualifiedMethod }
 
     private var descriptor: MethodDescriptor {
         switch self {
@@ -66,6 +68,7 @@ enum KeyMethod: CaseIterable {
 
     /// Decodes a request.
     func request(_ bytes: [UInt8]) throws(RPCError) -> Request {
+        if bytes.count > RequestShape.uncheckedBytesMax { try RequestShape.check(bytes, to: path) }
         switch self {
         case .get: return .one(try KeyOperation(Self.decoded(bytes) as Methods.Get.Input))
         case .put: return .one(KeyOperation(try Self.decoded(bytes) as Methods.Put.Input))
