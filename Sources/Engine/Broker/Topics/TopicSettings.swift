@@ -167,10 +167,10 @@ public struct TopicSettings: Hashable, Sendable {
                 return
             }
             guard let number = UInt64(text), key.range.contains(number) else {
-                let most = key.mayBeUnlimited ? "more, or -1 for no bound" : "\(key.range.upperBound)"
+                let rest = key.mayBeUnlimited ? "up, or -1 for no bound" : "to \(key.range.upperBound)"
                 throw .invalid(
                     .invalidSetting,
-                    "\(name) can't be \"\(text.excerpt)\"; give a number from \(key.range.lowerBound) to \(most)")
+                    "\(name) can't be \"\(text.excerpt)\"; give a number from \(key.range.lowerBound) \(rest)")
             }
             value = number
         }
