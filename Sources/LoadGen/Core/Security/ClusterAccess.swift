@@ -59,11 +59,12 @@ package struct ClusterAccess: Sendable {
     package init() {}
 
     /// Reads the files that the flags of ``AccessOptions`` name.
-    package init(arguments: [String]) throws(LoadGenError) {
+    /// - Parameter environment: the variables that stand in for flags; none for a cluster that LoadGen has started.
+    package init(arguments: [String], environment: [String: String] = [:]) throws(LoadGenError) {
         self.arguments = arguments
         do {
-            let flags = try AccessOptions.parse(arguments)
-            let options = try flags.readOptions()
+            let flags = try SecuritySettings(AccessOptions.parse(arguments), environment: environment)
+            let options = try flags.readOptions(environment: [:])
             tls = options.tls
             credentials = options.credentials
             passwordBytes = options.passwordBytes
