@@ -237,15 +237,13 @@ let package = Package(
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
                 "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient", "StrataNode", "StrataProtocol",
-                "UserInput",
-                lifecycle, logging,
+                "UserInput", lifecycle, logging,
             ] + grpc + nio + http2),
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
                 "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode",
-                "UserInput",
-                http1, hummingbird, lifecycle, logging,
+                "UserInput", http1, hummingbird, lifecycle, logging,
             ] + nio),
         part(
             "WebConsole", in: "Server/Console",
@@ -257,10 +255,9 @@ let package = Package(
         part(
             "ServerCommands", in: "Server/Commands",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "IOBackend",
-                "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "UserInput",
-                arguments,
-                http1, signals,
+                "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "FileIO",
+                "FrontEndKit", "IOBackend", "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage",
+                "StrataClient", "StrataNode", "UserInput", arguments, http1, signals,
             ] + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",
@@ -276,8 +273,7 @@ let package = Package(
             "LoadCore", in: "LoadGen/Core",
             [
                 "Base", "IOBackend", "LabKit", "Memory", "Records", "Storage", "StrataClient", "StrataProtocol",
-                "UserInput",
-                arguments, embeddedNIO,
+                "UserInput", arguments, embeddedNIO,
             ] + grpc + nio + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",
@@ -293,15 +289,14 @@ let package = Package(
         part(
             "LabScenarios", in: "LoadGen/Scenarios",
             [
-                "Base", "LabCluster", "LabKit", "LoadCore", "Memory", "Records", "Storage", "StrataClient",
-                "StrataProtocol", "UserInput", arguments, http1,
+                "Base", "CommandOptions", "LabCluster", "LabKit", "LoadCore", "Memory", "Records", "Storage",
+                "StrataClient", "StrataProtocol", "UserInput", arguments, http1,
             ] + grpc + nio + httpClient),
         part(
             "LabComparison", in: "LoadGen/Comparison",
             [
-                "Base", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "Memory", "StorageLab", "Telemetry",
-                "UserInput",
-                arguments,
+                "Base", "CommandOptions", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "Memory", "StorageLab",
+                "Telemetry", "UserInput", arguments,
             ]),
         part(
             "LoadGenCommands", in: "LoadGen/Commands",
@@ -395,8 +390,7 @@ let package = Package(
                 "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
                 "ServerRuntime", "SimulatedIO", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
                 "TestSupport", "UserInput", "WebConsole", arguments, configuration, embeddedNIO, http1, hummingbird,
-                lifecycle,
-                logging, tracing,
+                lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
         tests("LabKitTests", ["Base", "LabKit", "Telemetry", "UserInput", histogram], exclude: ["Fixtures"]),

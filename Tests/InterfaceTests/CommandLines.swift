@@ -27,6 +27,12 @@ enum CommandLines {
         var isRepeating: Bool
         var defaultValue: String?
         var allValues: [String]?
+        var abstract: String?
+
+        /// An option with its own parser has its default at the end of its help.
+        var knownDefault: String? {
+            defaultValue ?? abstract?.firstMatch(of: /\. \(default: (\S+)\)$/).map { String($0.1) }
+        }
     }
 
     /// Lines such as `Server produce --acks VALUE`, `Server produce --acks accepts none` and `Server backup <1>`.
@@ -58,7 +64,7 @@ enum CommandLines {
         let form = argument.kind == "option" ? "\(name) VALUE" : name
         var facts = [argument.isOptional ? form : "\(form) required"]
         if argument.isRepeating { facts.append("\(name) repeats") }
-        if let value = argument.defaultValue, !value.isEmpty { facts.append("\(name) default \(value)") }
+        if let value = argument.knownDefault, !value.isEmpty { facts.append("\(name) default \(value)") }
         return facts + (argument.allValues ?? []).map { "\(name) accepts \($0)" }
     }
 }

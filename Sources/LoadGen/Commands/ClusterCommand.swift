@@ -2,6 +2,7 @@
 // removes the data.
 import ArgumentParser
 import Base
+import CommandOptions
 import Foundation
 import Glibc
 import LabCluster
@@ -34,7 +35,7 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
     var security = SecurityLevel.off
 
-    @Option(help: "Where the data goes.", transform: TypedOption.path)
+    @Option(help: "Where the data goes.", typed: TypedOption.path)
     var folder: String = ".bench-data"
 
     @Flag(help: "Keep the data and the logs.")

@@ -1,6 +1,7 @@
 // `LoadGen doctor`: checks whether this machine is fit for measurements right now. Runs only short probes.
 import ArgumentParser
 import Base
+import CommandOptions
 import Foundation
 import Glibc
 import LabKit
@@ -12,7 +13,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         commandName: "doctor",
         abstract: "Says whether this machine is fit to measure, and what to do about it. Takes some seconds.")
 
-    @Option(help: "Where the data of runs goes.", transform: TypedOption.path)
+    @Option(help: "Where the data of runs goes.", typed: TypedOption.path)
     var folder: String = "."
 
     @Flag(help: "Exit with 4 when a check fails; warnings do not count.")

@@ -1,6 +1,7 @@
 // `LoadGen merge`: runs of several generators, on one machine or on many, as one run.
 import ArgumentParser
 import Base
+import CommandOptions
 import Foundation
 import LabKit
 import LoadCore
@@ -18,7 +19,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
     @Argument(help: "Runs: ids, folders, paths of run.json, or files with what `run --json` printed.")
     var runs: [String]
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
     @Option(help: "A word to find the run by.")

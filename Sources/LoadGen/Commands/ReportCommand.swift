@@ -1,6 +1,7 @@
 // `LoadGen report`: regenerates the pages and files of stored runs, shows two runs side by side, or lists all runs. It
 // measures nothing and changes no result.
 import ArgumentParser
+import CommandOptions
 import Foundation
 import LabComparison
 import LabKit
@@ -26,7 +27,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     @Option(help: "Rows of a comparison's figure: whole names or parts of names, separated by semicolons.")
     var rows: String?
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {

@@ -1,5 +1,6 @@
 // `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
 import ArgumentParser
+import CommandOptions
 import Foundation
 import Glibc
 import LabComparison
@@ -19,7 +20,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Run it.")
     var run = false
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {

@@ -1,5 +1,6 @@
 // `LoadGen trend`: finds the runs at which a metric shifted to a new level. Reads the history only.
 import ArgumentParser
+import CommandOptions
 import LabKit
 import LoadCore
 import UserInput
@@ -15,7 +16,7 @@ struct TrendCommand: ParsableCommand, DirectCommand {
     @Argument(help: "Only measures whose name holds this: kv_write, service_p50 (default: rates, p99 and gaps).")
     var metric: String?
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {

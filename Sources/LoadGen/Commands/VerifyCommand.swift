@@ -1,5 +1,6 @@
 // `LoadGen verify`: whether a stored run can be believed. It starts no server and changes nothing.
 import ArgumentParser
+import CommandOptions
 import Foundation
 import LabKit
 import LoadCore
@@ -17,7 +18,7 @@ struct VerifyCommand: ParsableCommand, DirectCommand {
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var run: String
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
     @Flag(help: "Exit with 4 when the run is not valid.")

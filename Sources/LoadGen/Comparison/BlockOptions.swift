@@ -1,5 +1,6 @@
 // The options shared by `compare` and `peers`, which interleave their measurements in blocks.
 package import ArgumentParser
+import CommandOptions
 import Foundation
 import LabCluster
 import LabKit
@@ -24,10 +25,10 @@ package struct BlockOptions: ParsableArguments {
     @Option(help: "A release build of LoadGen with Server beside it (default: this one).", transform: TypedOption.path)
     var loadgen: String?
 
-    @Option(help: "Where the data goes.", transform: TypedOption.path)
+    @Option(help: "Where the data goes.", typed: TypedOption.path)
     package var folder: String = ".bench-data"
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
     private static let blocksRange = 2...1000

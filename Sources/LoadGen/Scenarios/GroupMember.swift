@@ -2,6 +2,7 @@
 // partitions, reads and commits to standard output. `GroupChecker` checks the logs of all members.
 package import ArgumentParser
 import Base
+import CommandOptions
 import LabKit
 package import LoadCore
 import StrataClient
@@ -22,10 +23,10 @@ package struct GroupMemberCommand: ParsableCommand, DirectCommand {
     @Option(help: "The topic.")
     var topic: String
 
-    @Option(help: "Milliseconds that it may be silent.", transform: TypedOption.milliseconds)
+    @Option(help: "Milliseconds that it may be silent.", typed: TypedOption.milliseconds)
     var sessionMs: Int = 2_000
 
-    @Option(help: "Milliseconds for which it processes a record.", transform: TypedOption.milliseconds)
+    @Option(help: "Milliseconds for which it processes a record.", typed: TypedOption.milliseconds)
     var workMs: Int = 3
 
     @Flag(help: "Begin at the end of a topic that is new to the group.")

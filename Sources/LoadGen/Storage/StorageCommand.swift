@@ -21,7 +21,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Argument(help: "What to run, one verb after the other.")
     var verbs: [StorageVerb]
 
-    @Option(help: "Keys: the range of random keys, and the operations of each thread.", transform: TypedOption.count)
+    @Option(help: "Keys: the range of random keys, and the operations of each thread.", typed: TypedOption.count)
     var num: Int = 1_000_000
 
     @Option(help: "Reads of each thread (default: --num).", transform: TypedOption.count)
@@ -31,28 +31,28 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     var writes: Int?
 
     @Option(
-        help: "Bytes of a key: an 8-byte big-endian number, then '0' up to this size.", transform: TypedOption.bytes)
+        help: "Bytes of a key: an 8-byte big-endian number, then '0' up to this size.", typed: TypedOption.bytes)
     var keySize: Int = 16
 
-    @Option(help: "Bytes of a value, half of them compressible.", transform: TypedOption.bytes)
+    @Option(help: "Bytes of a value, half of them compressible.", typed: TypedOption.bytes)
     var valueSize: Int = 100
 
-    @Option(help: "Operations of one write batch.", transform: TypedOption.count)
+    @Option(help: "Operations of one write batch.", typed: TypedOption.count)
     var batchSize: Int = 1
 
     @Option(help: "Threads that do the verb; readwhilewriting adds one that writes.")
     var threads = 1
 
-    @Option(help: "Steps after each seek of seekrandom.", transform: TypedOption.count)
+    @Option(help: "Steps after each seek of seekrandom.", typed: TypedOption.count)
     var seekNexts: Int = 0
 
     @Option(help: "Bits of the Bloom filter for each key.")
     var bloomBits = 10
 
-    @Option(help: "Bytes of a data block.", transform: TypedOption.bytes)
+    @Option(help: "Bytes of a data block.", typed: TypedOption.bytes)
     var blockSize: Int = 4096
 
-    @Option(help: "Bytes of a memtable.", transform: TypedOption.bytes)
+    @Option(help: "Bytes of a memtable.", typed: TypedOption.bytes)
     var writeBufferSize: Int = 64 << 20
 
     @Option(help: "Memtables in memory, the one being filled included.")
@@ -79,16 +79,16 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
         transform: TypedOption.rate)
     package var rate: Double?
 
-    @Option(help: "Compression of blocks: none, lz4 or zstd.", transform: TypedValue.word)
+    @Option(help: "Compression of blocks: none, lz4 or zstd.", typed: TypedValue.word)
     var compression: String = "none"
 
-    @Option(help: "The disk I/O backend: posix, uring or auto.", transform: OptionValue.io)
+    @Option(help: "The disk I/O backend: posix, uring or auto.", typed: OptionValue.io)
     package var io = IOBackendKind.posix
 
-    @Option(help: "The store's allocator: arena, jemalloc or system.", transform: OptionValue.allocator)
+    @Option(help: "The store's allocator: arena, jemalloc or system.", typed: OptionValue.allocator)
     package var allocator = AllocatorKind.arena
 
-    @Option(help: "The storage engine: lsm or hashlog.", transform: OptionValue.engine)
+    @Option(help: "The storage engine: lsm or hashlog.", typed: OptionValue.engine)
     package var engine = StorageEngineKind.lsm
 
     @Option(help: "Seed of keys and choices.")
@@ -111,7 +111,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Time every operation and print the distribution.")
     var histogram = false
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
     @Option(help: "A word to find the run by.")

@@ -2,6 +2,7 @@
 // line.
 package import ArgumentParser
 import Base
+import CommandOptions
 import Foundation
 import FrontEndKit
 import ServerConfig
@@ -80,7 +81,7 @@ package struct ClusterCommand: AsyncParsableCommand {
         @OptionGroup var options: Options
         @Argument(help: "The node's --id.")
         var name: String
-        @Option(help: "voter, or learner for a node that only follows.", transform: TypedValue.word)
+        @Option(help: "voter, or learner for a node that only follows.", typed: TypedValue.word)
         var role: String = "voter"
 
         func run() async throws {

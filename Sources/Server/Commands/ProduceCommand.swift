@@ -1,6 +1,7 @@
 // `Server produce`: appends messages from the command line, a file or standard input, and prints the offset of each. It
 // prints `?` if the receipt has no offset. Retries are left to `Producer`.
 package import ArgumentParser
+import CommandOptions
 import Glibc
 import ServerConfig
 import StrataClient
@@ -29,7 +30,7 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     @Option(
         parsing: .unconditional, help: "Send the messages of the command line this many times.",
-        transform: TypedOption.count)
+        typed: TypedOption.count)
     package var count: UInt64 = 1
 
     @Option(help: "Send the lines of this file.", transform: TypedOption.path)

@@ -1,6 +1,7 @@
 // The subcommands of `Server topics`: equivalents of its flags, and all changes to topics and their placement.
 import ArgumentParser
 import Base
+import CommandOptions
 import Foundation
 import ServerConfig
 import StrataClient
@@ -73,7 +74,7 @@ extension TopicsCommand {
         static let configuration = CommandConfiguration(abstract: "Creates a topic.")
         @Argument(help: "The topic's name.")
         var name: String
-        @Option(help: "How many partitions to create.", transform: TypedOption.count)
+        @Option(help: "How many partitions to create.", typed: TypedOption.count)
         var partitions: UInt32 = 1
         @Option(help: "Replicas of each partition; 3, or as many as there are voting members, when not given.")
         var replicationFactor: UInt32?

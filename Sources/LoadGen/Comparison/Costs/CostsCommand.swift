@@ -1,6 +1,7 @@
 // `LoadGen costs`: measures the resources that a cluster and a store need, in counts rather than rates. The command
 // line is validated before anything is built or started.
 package import ArgumentParser
+import CommandOptions
 import Foundation
 import LabKit
 import LabScenarios
@@ -28,40 +29,40 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
     @Argument(help: "What to count (default: syncs idle catchup).")
     var costs: [Cost] = []
 
-    @Option(help: "For syncs: clients, each with one write under way.", transform: TypedOption.count)
+    @Option(help: "For syncs: clients, each with one write under way.", typed: TypedOption.count)
     var clients: Int = 64
 
-    @Option(help: "For syncs: the number of writes.", transform: TypedOption.count)
+    @Option(help: "For syncs: the number of writes.", typed: TypedOption.count)
     var writes: Int = 200_000
 
-    @Option(help: "For idle: the number of groups.", transform: TypedOption.count)
+    @Option(help: "For idle: the number of groups.", typed: TypedOption.count)
     package var groups: Int = 1000
 
-    @Option(help: "For catchup: MiB that the member lacks.", transform: TypedOption.mebibytes)
+    @Option(help: "For catchup: MiB that the member lacks.", typed: TypedOption.mebibytes)
     var mib: Int = 1024
 
     @Option(help: "For catchup: rounds, each in a cluster of its own; from six on medians have an interval.")
     var rounds = 5
 
-    @Option(help: "For memory: minutes for each allocator.", transform: TypedOption.minutes)
+    @Option(help: "For memory: minutes for each allocator.", typed: TypedOption.minutes)
     var minutes: Double = 10.0
 
-    @Option(help: "For memory: the budget in MiB.", transform: TypedOption.mebibytes)
+    @Option(help: "For memory: the budget in MiB.", typed: TypedOption.mebibytes)
     var budget: Int = 256
 
-    @Option(help: "For memory: operations per second.", transform: TypedOption.count)
+    @Option(help: "For memory: operations per second.", typed: TypedOption.count)
     package var rate: Int = 20_000
 
-    @Option(help: "For memory: keys, each of 16 + 400 bytes.", transform: TypedOption.count)
+    @Option(help: "For memory: keys, each of 16 + 400 bytes.", typed: TypedOption.count)
     var keys: Int = 1_500_000
 
     @Flag(help: "Let memory measure all allocators at the same time.")
     var together = false
 
-    @Option(help: "The servers' disk I/O backend: posix, uring or auto.", transform: OptionValue.ioName)
+    @Option(help: "The servers' disk I/O backend: posix, uring or auto.", typed: OptionValue.ioName)
     package var io: String = "posix"
 
-    @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
+    @Option(help: "How the servers talk to each other: tcp or grpc.", typed: TypedValue.word)
     package var transport: String = "tcp"
 
     @Option(help: "Seed of keys and values (default: random).")
@@ -74,10 +75,10 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
         help: "Deprecated: a release build of Server (default: the one beside --loadgen).", transform: TypedOption.path)
     var server: String?
 
-    @Option(help: "Where the data goes.", transform: TypedOption.path)
+    @Option(help: "Where the data goes.", typed: TypedOption.path)
     package var folder: String = ".bench-data"
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
     /// In the order in which they are measured.

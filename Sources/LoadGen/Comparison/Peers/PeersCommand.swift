@@ -1,6 +1,7 @@
 // `LoadGen peers`: compares Strata with well-known systems. The command line is validated before anything is built or
 // started.
 package import ArgumentParser
+import CommandOptions
 import Foundation
 import LabKit
 import LabScenarios
@@ -39,11 +40,11 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @Option(help: "Keys of storage (default: 1 million, with --quick a quarter).", transform: TypedOption.count)
     var num: Int?
 
-    @Option(help: "Durable writes of storage (default: 2000).", transform: TypedOption.count)
+    @Option(help: "Durable writes of storage (default: 2000).", typed: TypedOption.count)
     var syncWrites: Int = 2000
 
     @Option(
-        help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).", transform: TypedOption.bytes)
+        help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).", typed: TypedOption.bytes)
     var cacheSize: Int = 256 << 20
 
     @Option(help: "Another build of RocksDB's db_bench (default: the one on the PATH).", transform: TypedOption.path)

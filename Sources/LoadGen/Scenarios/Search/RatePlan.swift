@@ -1,5 +1,6 @@
 // What `LoadGen search` and `LoadGen sweep` do, after every option was checked.
 package import ArgumentParser
+import CommandOptions
 package import LabKit
 package import LoadCore
 import UserInput
@@ -93,7 +94,7 @@ package struct RateOptions: ParsableArguments {
     @Option(help: "The first rate to try, per second (default: 1k, of records 10k).")
     var from: String?
 
-    @Option(help: "Records of a batch (produce, deliver).", transform: TypedOption.count)
+    @Option(help: "Records of a batch (produce, deliver).", typed: TypedOption.count)
     var batch: Int = 100
 
     package init() {}

@@ -2,6 +2,7 @@
 // as `--io`, are validated by the servers.
 package import ArgumentParser
 import Base
+import CommandOptions
 import Foundation
 import LabCluster
 import LabKit
@@ -74,7 +75,7 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "Seed of keys, values and choices (default: random, printed).")
     package var seed: UInt64?
 
-    @Option(help: "Folder for results.", transform: TypedOption.path)
+    @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
     @Option(help: "A word to find the run by.")

@@ -1,6 +1,7 @@
 // The command line of `LoadGen disk`: runs one I/O pattern through one backend, for comparison with fio. Options are
 // validated before any file is touched.
 package import ArgumentParser
+import CommandOptions
 import FileIO
 package import IOBackend
 import LabKit
@@ -36,7 +37,7 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Argument(help: "randread or append.")
     var pattern: DiskPattern
 
-    @Option(help: "The backend: posix, uring or auto.", transform: OptionValue.io)
+    @Option(help: "The backend: posix, uring or auto.", typed: OptionValue.io)
     package var io = IOBackendKind.posix
 
     @Flag(help: "Bypass the page cache (O_DIRECT).")
@@ -48,10 +49,10 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: "Requests that one system call hands to the ring.")
     var perEnter = 1
 
-    @Option(help: "Bytes of a request.", transform: TypedOption.bytes)
+    @Option(help: "Bytes of a request.", typed: TypedOption.bytes)
     var blockSize: Int = 4096
 
-    @Option(help: "Bytes of the file, of all --logs together.", transform: TypedOption.bytes)
+    @Option(help: "Bytes of the file, of all --logs together.", typed: TypedOption.bytes)
     var fileSize: Int = 512 << 20
 
     @Option(help: "The file of an append at the start: growing, preallocated or recycled.")
@@ -59,7 +60,7 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
 
     @Option(
         help: "Logs that an append adds a block to in each turn, all of them given to the backend at once.",
-        transform: TypedOption.count)
+        typed: TypedOption.count)
     var logs: Int = 1
 
     @Flag(help: "Append with one durable write (RWF_DSYNC) in place of a write and a sync.")
@@ -68,13 +69,13 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Flag(help: "Send lone operations through the ring too.")
     var ringAlone = false
 
-    @Option(help: "Seconds to measure.", transform: TypedOption.seconds)
+    @Option(help: "Seconds to measure.", typed: TypedOption.seconds)
     package var seconds: Double = 5.0
 
     @Option(help: "Seed of the random offsets.")
     package var seed: UInt64 = 1
 
-    @Option(help: "Folder of the file (default: one of its own, removed).", transform: TypedOption.path)
+    @Option(help: "Folder of the file (default: one of its own, removed).", typed: TypedOption.path)
     package var folder: String = ".bench-data"
 
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {

@@ -3,6 +3,7 @@
 package import ArgumentParser
 import Base
 import Cluster
+import CommandOptions
 import FileIO
 import PosixIO
 import SegmentedLog
@@ -51,7 +52,7 @@ struct StorageDumpCommand: ParsableCommand {
     @Argument(help: "The file.")
     var path: String
 
-    @Option(help: "Rows to print.", transform: TypedOption.count)
+    @Option(help: "Rows to print.", typed: TypedOption.count)
     var limit: Int = 1000
 
     func validate() throws {
