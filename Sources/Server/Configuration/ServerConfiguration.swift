@@ -115,6 +115,19 @@ package struct ServerConfiguration: Sendable {
         resp =
             try text(.resp).map { try ListenAddress(parsing: $0) }
             ?? (alone ? ListenAddress(host: ListenAddress.loopback, port: 6379) : nil)
+        faults = Setting.items(try text(.fault) ?? "").compactMap { DiskFault(parsing: $0) }
+        data = try text(.data) ?? id.map { "data/\($0)" } ?? "data"
+        logLevel = try text(.logLevel).flatMap { Logger.Level(rawValue: $0) } ?? .info
+        if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
+        consoleReports = try text(.consoleReports)
+        access = try AccessSettings(text, tls: tls?.mode, data: data)
+        traceFile = try text(.traceFile)
+        if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
+        try readReplication(text)
+        try readRuntimeOptions(text)
+    }
+
+    private mutating func readReplication(_ text: (Setting) throws -> String?) throws {
         if let number = try text(.stallLimit).flatMap({ UInt64($0) }) { storageStallLimit.value = number * 1_000_000 }
         if let number = try text(.heartbeatInterval).flatMap({ Int($0) }) { timing.heartbeatMilliseconds = number }
         if let number = try text(.electionTimeout).flatMap({ Int($0) }) { timing.electionMilliseconds = number }
@@ -124,15 +137,6 @@ package struct ServerConfiguration: Sendable {
         if let level = try text(.featureLevel).flatMap({ UInt64($0) }) {
             featureLevel = min(UInt32(clamping: level), featureLevel)
         }
-        faults = Setting.items(try text(.fault) ?? "").compactMap { DiskFault(parsing: $0) }
-        data = try text(.data) ?? id.map { "data/\($0)" } ?? "data"
-        logLevel = try text(.logLevel).flatMap { Logger.Level(rawValue: $0) } ?? .info
-        if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
-        consoleReports = try text(.consoleReports)
-        access = try AccessSettings(text, tls: tls?.mode, data: data)
-        traceFile = try text(.traceFile)
-        if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
-        try readRuntimeOptions(text)
     }
 
     /// A node without certificates must not speak plain text at an address that was written with `https://`.
