@@ -45,6 +45,7 @@ struct NumberedKeys {
 }
 
 @Suite(.shared) struct DeleteCompactionTests {
+    private let system = SimulatedFileSystem(seed: 1)
     private let store: LSMStore
     private let keys: NumberedKeys
 
@@ -53,7 +54,7 @@ struct NumberedKeys {
             options.memtableBytes = 8 << 20
             options.memoryBudgetBytes = 32 << 20
         }
-        store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), options)
+        store = try LSMStoreTests.open(system, options)
         keys = NumberedKeys(store: store)
     }
 
@@ -84,6 +85,24 @@ struct NumberedKeys {
         #expect(try entries() <= 11, "a range delete that hides nothing may stay")
         #expect(try store.scan(from: [], to: nil, limit: .max).count == 10)
         #expect(try keys.idle() == 0)
+    }
+
+    @Test func theWorkWaitsWhileTheDiskIsNearlyFull() throws {
+        try keys.put(0..<1500)
+        try store.flush()
+        try keys.delete(0..<1490)
+        try store.flush()
+        system.capacityBytes = 512 << 10
+        #expect(try keys.idle() == 0)
+        system.capacityBytes = nil
+        try keys.idle(calls: 10)
+        #expect(try entries() == 10)
+    }
+
+    @Test func quietEndsWhenALoadBegins() {
+        var pace = WritePace()
+        for _ in 0..<WritePace.periodCalls { _ = pace.endsPeriod(at: 7) }
+        #expect(pace.isQuiet(at: 8) && !pace.isQuiet(at: 1000))
     }
 
     @Test func aFewLargeValuesGo() throws {

@@ -6,8 +6,8 @@ struct WritePace: Sendable {
     /// Idle calls of maintenance in one period. That is 1 to 7 seconds in the server.
     static let periodCalls: Int = 128
 
-    /// Whether the last period had at most one operation for each call.
-    private(set) var isQuiet: Bool = false
+    /// The sequence at the end of the last period, if that had at most one operation for each call.
+    private var quietSequence: UInt64?
     private var calls: Int = 0
     private var startSequence: UInt64 = 0
 
@@ -18,8 +18,13 @@ struct WritePace: Sendable {
         calls += 1
         guard calls == Self.periodCalls else { return false }
         calls = 0
-        isQuiet = sequence - startSequence <= UInt64(Self.periodCalls)
+        quietSequence = sequence - startSequence <= UInt64(Self.periodCalls) ? sequence : nil
         return true
+    }
+
+    /// Whether the last period was quiet, and no load has begun since.
+    func isQuiet(at sequence: UInt64) -> Bool {
+        quietSequence.map { sequence - $0 <= UInt64(Self.periodCalls) } ?? false
     }
 }
 

@@ -38,6 +38,17 @@ import Testing
         #expect(try store.scan(from: [], to: nil, limit: .max).count == 3000)
     }
 
+    @Test func aPurgeWaitsWhileTheDiskIsNearlyFull() throws {
+        let store = try open(fileBytes: 32 << 10)
+        let keys = NumberedKeys(store: store)
+        try keys.put(0..<5000)
+        try keys.delete(700..<5000)
+        try store.flush()
+        #expect(store.fileToPurge() != nil)
+        system.capacityBytes = try diskBytes() + 4096
+        #expect(store.fileToPurge() == nil)
+    }
+
     /// The first file stays mostly live, and holds a few of the deleted keys.
     @Test func anOldFileDoesNotKeepDeletesForEver() throws {
         var store = try open(fileBytes: 32 << 10)

@@ -17,7 +17,7 @@ extension HashLogStore {
                 try state.index.shrink()
             }
             if didShrink { return true }
-            guard maintenance.pace.endsPeriod(at: lastSequence), maintenance.pace.isQuiet,
+            guard maintenance.pace.endsPeriod(at: lastSequence), maintenance.pace.isQuiet(at: lastSequence),
                 let file = state.withLock({ $0.files[$0.active] }), isWorthSealing(file),
                 hasRoom(toRewrite: file.liveBytes + file.tombstoneBytes, in: directory, fileSystem)
             else { return false }
@@ -33,6 +33,15 @@ extension HashLogStore {
         let dead: UInt64 = file.bytes - file.liveBytes
         return file.tombstoneBytes > 0 && dead >= Self.deletedBytesMin
             && Double(dead) >= options.mergeDeadShare * Double(file.bytes)
+    }
+
+    /// The result of `pickFileToPurge`, if the disk has room for its copy: a purge may free nothing at first.
+    func fileToPurge() -> UInt32? {
+        let file: FileState? = state.withLock { state in pickFileToPurge(state).flatMap { state.files[$0] } }
+        guard let file, hasRoom(toRewrite: file.liveBytes + file.tombstoneBytes, in: directory, fileSystem) else {
+            return nil
+        }
+        return file.data.number
     }
 
     /// The next file to merge so that deletes can be dropped; nil if they are too few.

@@ -29,10 +29,7 @@ extension HashLogStore {
     private static let victimsMax = 16
 
     func hasMergeWork() -> Bool {
-        state.withLock { (state) -> Bool in
-            if !pickVictims(state).isEmpty { return true }
-            return pickFileToPurge(state) != nil
-        }
+        state.withLock { !pickVictims($0).isEmpty } || fileToPurge() != nil
     }
 
     func mergeStep(_ maintenance: inout Maintenance) throws(StorageError) {
@@ -105,10 +102,11 @@ extension HashLogStore {
     private func startMerge() throws(StorageError) -> MergeJob? {
         var draft: (number: UInt32, base: UInt64, victims: [UInt32], droppable: UInt64)?
         var purged: UInt64 = 0
+        let affordable: UInt32? = fileToPurge()
         try state.withLock { (state) throws(StorageError) in
             var victims: [UInt32] = pickVictims(state)
             let isPurge: Bool = victims.isEmpty
-            if isPurge, let file = pickFileToPurge(state) { victims = [file] }
+            if isPurge, let file = pickFileToPurge(state), file == affordable { victims = [file] }
             guard !victims.isEmpty else { return }
             let number = state.nextNumber
             guard number < KeySlot.removed else { throw .exhausted(Self.lacksNumbers) }

@@ -36,7 +36,7 @@ extension LSMStore {
                 return true
             }
             guard maintenance.pace.endsPeriod(at: lastSequence) else { return false }
-            return sealForDeletes(view.version, isQuiet: maintenance.pace.isQuiet)
+            return sealForDeletes(view.version, isQuiet: maintenance.pace.isQuiet(at: lastSequence))
         }
     }
 

@@ -13,13 +13,18 @@ extension LSMStore {
     /// The next compaction that deletes make due, if any.
     func planForDeletes(_ version: Version, _ maintenance: inout Maintenance) -> CompactionPlan? {
         let living: [UInt64] = snapshots.all
-        let search: DeleteSearch = DeleteSearch(isQuiet: maintenance.pace.isQuiet, oldestSnapshot: living.first)
+        let search: DeleteSearch = DeleteSearch(
+            isQuiet: maintenance.pace.isQuiet(at: lastSequence), oldestSnapshot: living.first)
         guard search != maintenance.emptySearch else { return nil }
         let plan: CompactionPlan? = CompactionPlan.forDeletes(
             version, rule: DeleteRule(version, isQuiet: search.isQuiet), stripes: SnapshotStripes(living),
             options: options)
-        if plan == nil { maintenance.emptySearch = search }
-        return plan
+        guard let plan else {
+            maintenance.emptySearch = search
+            return nil
+        }
+        let bytes: UInt64 = (plan.inputs + plan.overlapping).reduce(0) { $0 + $1.metadata.fileSize }
+        return hasRoom(toRewrite: bytes, in: directory, fileSystem) ? plan : nil
     }
 
     /// Seals the active memtable before it is full, if its deletes are worth the flush and the compaction of level 0.
