@@ -62,6 +62,18 @@ extension StrataClient {
         }
     }
 
+    /// Asks one node for the id of its cluster, once.
+    package func clusterID(at address: String, within timeout: Duration) async throws -> String {
+        let client: Strata_V1_LogBroker.Client<CallTransport> = try broker(address)
+        do {
+            return try await clock.throwingCall(within: timeout, streamOptions) {
+                try await client.fetchMetadata(.init(), options: $0).clusterID
+            }
+        } catch let error as RPCError {
+            throw ClientError.refusal(error) ?? ClientError(.unavailable, "\(address): \(error.message)")
+        }
+    }
+
     /// Asks one node about itself, once.
     /// - Throws: when it does not answer in time; a ``ClientError`` when it refuses the caller.
     public func describeNode(at address: String, within timeout: Duration) async throws -> NodeDetails {

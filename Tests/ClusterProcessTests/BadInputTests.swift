@@ -14,6 +14,29 @@ extension ProcessTests {
             for word in words { #expect(result.errors.contains(word), "\(arguments): \(result.errors)") }
         }
 
+        /// A node behind a tunnel names addresses at which the operator's own cluster may listen.
+        @Test func anAdvertisedAddressOfAnotherClusterIsNotUsed() throws {
+            let (own, far) = (try TestCluster(size: 1), try TestCluster(size: 1))
+            far.nodes[0].extraArguments = ["--advertise", "127.0.0.1:\(own.nodes[0].grpc)"]
+            for cluster in [own, far] {
+                try cluster.start()
+                try cluster.waitForLeader()
+            }
+            func run(_ command: String, _ port: Int) throws -> ProgramResult {
+                try Program.shell("Server \(command) --endpoint :\(port)", folder: own.folder.path)
+            }
+            #expect(try run("topics create t", own.nodes[0].grpc).status == 0)
+            for port in [far.nodes[0].http, far.nodes[0].resp] {
+                try eventually("the command refuses") {
+                    try run("topics delete t", port).errors.contains("another cluster answers")
+                }
+            }
+            #expect(try run("topics list", own.nodes[0].grpc).output == "t\n")
+            for port in [own.nodes[0].grpc, own.nodes[0].resp] {
+                try eventually("the command finds the HTTP port") { try run("cluster status", port).status == 0 }
+            }
+        }
+
         @Test func wrongFlags() throws {
             try refused(["--nonsense"], status: 64, says: "nonsense")
             try refused(["--port", "many"], status: 64, says: "port")

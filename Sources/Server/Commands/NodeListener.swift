@@ -1,5 +1,8 @@
 // Finds the listener that a command needs from the address of another listener. The probes carry no credentials. The
 // questions that follow them do, and keep the rule for credentials: no plain text beyond loopback.
+//
+// Behind a tunnel or a mapped port, an advertised address may lead to another cluster. So it is used only if the same
+// cluster answers there.
 import FrontEndKit
 import ServerConfig
 import StrataClient
@@ -36,7 +39,7 @@ struct NodeListener: Sendable {
         return NodeListener(kind: .http, address: address, options: options)
     }
 
-    /// Returns the gRPC addresses behind HTTP and RESP addresses. Returns nil if one of the addresses is a gRPC address
+    /// Returns a gRPC address behind HTTP and RESP addresses. Returns nil if one of the addresses is a gRPC address
     /// itself, or if none is a node's.
     static func grpcAddresses(
         behind addresses: [ListenAddress], options: ClientOptions
@@ -53,10 +56,10 @@ struct NodeListener: Sendable {
         }
         guard let last = listeners.popLast() else { return nil }
         for listener in listeners {
-            if let found = try? await listener.grpcAddresses() { return found }
+            if let found = try? await listener.grpcAddress() { return [found] }
         }
         do {
-            return try await last.grpcAddresses()
+            return [try await last.grpcAddress()]
         } catch {
             throw last.failure(toFind: .grpc, error)
         }
@@ -65,25 +68,42 @@ struct NodeListener: Sendable {
     /// Returns the HTTP address of this node, or of the leader that a RESP listener names.
     func httpAddress() async throws -> ListenAddress {
         do {
-            let grpc: ListenAddress = try await grpcAddresses()[0]
-            let details: NodeDetails = try await describeNode(at: grpc.description)
+            let grpc: ListenAddress = try await grpcAddress()
+            let (details, id): (NodeDetails, String) = try await ask(grpc) { client, at in
+                (
+                    try await client.describeNode(at: at, within: Self.questionTime),
+                    try await client.clusterID(at: at, within: Self.questionTime)
+                )
+            }
             guard let http = details.listeners["http"] else { throw CommandError.failed("the node advertises none") }
-            return try Self.dialable(http, toldBy: grpc)
+            let found: ListenAddress = try Self.dialable(http, toldBy: grpc)
+            guard try await cluster(at: found).cluster == id else { throw Self.otherCluster(at: found) }
+            return found
         } catch {
             throw failure(toFind: .http, error)
         }
     }
 
-    private func describeNode(at grpc: String) async throws -> NodeDetails {
-        let client: StrataClient = try StrataClient(endpoints: [grpc], options: options)
+    private func ask<Value>(
+        _ grpc: ListenAddress, _ question: (StrataClient, String) async throws -> Value
+    ) async throws -> Value {
+        let client: StrataClient = try StrataClient(endpoints: [grpc.description], options: options)
         do {
-            let details: NodeDetails = try await client.describeNode(at: grpc, within: Self.questionTime)
+            let answer: Value = try await question(client, grpc.description)
             await BrokerOptions.close(client)
-            return details
+            return answer
         } catch {
             await BrokerOptions.close(client)
             throw error
         }
+    }
+
+    private func cluster(at http: ListenAddress) async throws -> ClusterDocument {
+        try await HTTPCall(address: http, options: options, mayRedirect: false).send("GET", "/cluster", body: nil)
+    }
+
+    private static func otherCluster(at address: ListenAddress) -> CommandError {
+        .failed("it names \(address), where another cluster answers")
     }
 
     private func failure(toFind wanted: Kind, _ error: any Error) -> CommandError {
@@ -92,21 +112,39 @@ struct NodeListener: Sendable {
                 + "give that address with --endpoint")
     }
 
-    /// Returns at least one address.
-    private func grpcAddresses() async throws -> [ListenAddress] {
+    /// Returns the first advertised address at which this listener's cluster answers.
+    private func grpcAddress() async throws -> ListenAddress {
+        let told: (cluster: String, addresses: [String])
         switch kind {
-        case .grpc: return [address]
-        case .resp: return [try await leaderAddress()]
+        case .grpc: return address
+        case .resp: told = try await leader()
         case .http:
-            let call: HTTPCall = HTTPCall(address: address, options: options, mayRedirect: false)
-            let cluster: ClusterDocument = try await call.send("GET", "/cluster", body: nil)
-            guard !cluster.members.isEmpty else { throw CommandError.failed("it knows no members") }
-            return try cluster.members.map { try Self.dialable($0.address, toldBy: address) }
+            let document: ClusterDocument = try await cluster(at: address)
+            told = (document.cluster, document.members.map(\.address))
         }
+        let (answers, answer) = AsyncStream<Result<ListenAddress, any Error>>.makeStream()
+        // The tasks aren't awaited: a silent member must not delay the command.
+        for text in told.addresses {
+            Task.detached {
+                do {
+                    let found: ListenAddress = try Self.dialable(text, toldBy: address)
+                    let id: String = try await ask(found) { try await $0.clusterID(at: $1, within: Self.questionTime) }
+                    answer.yield(id == told.cluster ? .success(found) : .failure(Self.otherCluster(at: found)))
+                } catch {
+                    answer.yield(.failure(error))
+                }
+            }
+        }
+        var last: Result<ListenAddress, any Error> = .failure(CommandError.failed("it knows no members"))
+        for await result in answers.prefix(told.addresses.count) {
+            last = result
+            if case .success = result { break }
+        }
+        return try last.get()
     }
 
-    /// Asks a RESP listener for the gRPC address of the keys' leader.
-    private func leaderAddress() async throws -> ListenAddress {
+    /// Asks a RESP listener for its cluster, and for the gRPC address of the keys' leader.
+    private func leader() async throws -> (cluster: String, addresses: [String]) {
         try options.credentials?.checkSending(to: address.host, isEncrypted: options.tls != nil)
         let exchange: RawExchange = RawExchange(address: address, tls: options.tls, patience: Self.questionTime)
         let answer: [UInt8]? = await exchange.send(signIn + Self.command([Array("INFO".utf8)]), protocols: []) {
@@ -116,11 +154,11 @@ struct NodeListener: Sendable {
         if let refusal = lines.first(where: { $0.hasPrefix("-") }) {
             throw CommandError.failed(String(refusal.dropFirst().prefix(200)))
         }
-        let name: String = "leader_address:"
-        guard let line = lines.first(where: { $0.hasPrefix(name) }), line.count > name.count else {
-            throw CommandError.failed("it names no leader")
+        func field(_ name: String) -> String {
+            String(lines.first { $0.hasPrefix(name + ":") }?.dropFirst(name.count + 1) ?? "")
         }
-        return try Self.dialable(String(line.dropFirst(name.count)), toldBy: address)
+        guard !field("leader_address").isEmpty else { throw CommandError.failed("it names no leader") }
+        return (field("cluster_id"), [field("leader_address")])
     }
 
     /// RESP's AUTH command; empty without credentials.
@@ -151,6 +189,10 @@ struct NodeListener: Sendable {
     /// A single node that listens on all interfaces doesn't know its host. It is the host that was asked.
     private static func dialable(_ text: String, toldBy asked: ListenAddress) throws -> ListenAddress {
         let told: ListenAddress = try ListenAddress(parsing: text)
-        return told.isDialable ? told : ListenAddress(host: asked.host, port: told.port)
+        guard told.isDialable else { return ListenAddress(host: asked.host, port: told.port) }
+        guard asked.isLoopback || !told.isLoopback else {
+            throw CommandError.failed("it names \(told), which only its own machine can reach")
+        }
+        return told
     }
 }
