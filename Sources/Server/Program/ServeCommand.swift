@@ -96,6 +96,10 @@ struct ServeCommand: AsyncParsableCommand {
         if configuration.exposure.isInsecureListen {
             logger.warning("--insecure-listen: anybody who reaches this node's ports can read and change everything")
         }
+        for variable in ["STRATA_TLS", "STRATA_CERT_FILE", "STRATA_KEY_FILE"]
+        where configuration.tls == nil && ProcessInfo.processInfo.environment[variable] != nil {
+            logger.warning("\(variable) is for client commands; this node speaks plain text without --tls-certificate")
+        }
         for fault in configuration.faults {
             logger.warning("the disk is made to fail, as asked", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
         }

@@ -265,7 +265,8 @@ package struct LabOptions: ParsableArguments {
         }
         guard respEndpoints == nil || !resp.isEmpty else { throw .usage("--resp-endpoints needs at least one address") }
         var access: AccessOptions = self.access
-        if addresses.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
+        let typed: [String] = addresses + TypedValue.list(respEndpoints ?? "")
+        if typed.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
         ClusterAccess.current = try ClusterAccess(
             arguments: access.arguments, environment: ProcessInfo.processInfo.environment)
         return .running(try RunningCluster(endpoints: addresses, resp: resp))
