@@ -25,7 +25,7 @@ struct BrokerOptions: ParsableArguments {
     /// Returns gRPC addresses for the typed ones, and how long the lookup of a name took.
     private static func reach(
         _ typed: [ListenAddress], _ options: ClientOptions
-    ) async throws -> (addresses: [ListenAddress], lookupTime: Duration) {
+    ) async throws(CommandError) -> (addresses: [ListenAddress], lookupTime: Duration) {
         let lookupTime: Duration? = try await EndpointProbe.check(typed, tls: options.tls)
         // With TLS, the check has not seen the protocol.
         if let lookupTime, options.tls == nil { return (typed, lookupTime) }

@@ -43,7 +43,7 @@ struct NodeListener: Sendable {
     /// itself, or if none is a node's.
     static func grpcAddresses(
         behind addresses: [ListenAddress], options: ClientOptions
-    ) async throws -> [ListenAddress]? {
+    ) async throws(CommandError) -> [ListenAddress]? {
         let (answers, answer) = AsyncStream<NodeListener?>.makeStream()
         // The tasks aren't awaited: a silent node must not delay the command.
         for address in addresses {
