@@ -24,7 +24,7 @@ final class CommitQueue: Sendable {
     private static let callsMax = 2
     /// Commits in one call.
     private static let commitsMax = 1_000
-    /// The offsets at which a call takes no further commit. A server refuses a request with 300,000 elements.
+    /// The offsets at which a call takes no further commit. A server bounds the elements of a request.
     private static let offsetsMax: Int = 100_000
     /// How long a call lingers if the last call carried several commits. Otherwise the first member to get its response
     /// would send its next commit alone, and all others would wait for that call.

@@ -8,7 +8,7 @@ import SwiftProtobuf
 struct RequestShape: Sendable {
     /// The most elements of a request, at all depths together. An element is an entry of a list or a map, a nested
     /// message, or a field that this version does not know.
-    static let elementsMax: Int = 300_000
+    static let elementsMax: Int = 250_000
     /// The most fields of a request. A field may be sent again and again, which takes time but no memory.
     static let fieldsMax: Int = 8 * elementsMax
     /// The most nested messages of one message, outside its lists. The decoder merges those of one field, and may copy
