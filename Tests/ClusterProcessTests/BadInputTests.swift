@@ -37,6 +37,19 @@ extension ProcessTests {
             }
         }
 
+        @Test func linesThatEndWithACarriageReturnAloneGetAWarning() throws {
+            let cluster = try TestCluster(size: 1)
+            try cluster.start()
+            try cluster.waitForLeader()
+            let warnings = try [("a\\rb", ""), ("a\\r\\nb", ""), ("a\\rb", "--raw")].map { text, flag in
+                let command = "printf '\(text)' | Server produce --topic t \(flag) --endpoint :\(cluster.nodes[0].grpc)"
+                let result = try Program.shell(command, folder: cluster.folder.path)
+                #expect(result.status == 0, "\(result.errors)")
+                return result.errors.contains("carriage return")
+            }
+            #expect(warnings == [true, false, false])
+        }
+
         @Test func wrongFlags() throws {
             try refused(["--nonsense"], status: 64, says: "nonsense")
             try refused(["--port", "many"], status: 64, says: "port")

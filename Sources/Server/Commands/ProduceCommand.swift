@@ -92,7 +92,12 @@ package struct ProduceCommand: AsyncParsableCommand {
                         defer { report.finish() }
                         var separator: KeySeparator? = keySeparator.map { KeySeparator($0) }
                         if let lines {
+                            var isWarningDue: Bool = !raw
                             while let more = try await lines.nextLines() {
+                                if isWarningDue, more.contains(where: { $0.contains(UInt8(ascii: "\r")) }) {
+                                    isWarningDue = false
+                                    StandardError.write(line: Self.carriageReturnWarning)
+                                }
                                 try await send(more, &separator, producer, client, report)
                             }
                         } else {
@@ -107,6 +112,10 @@ package struct ProduceCommand: AsyncParsableCommand {
             }
         }
     }
+
+    private static let carriageReturnWarning: String =
+        "Server: warning: a carriage return (CR) within a line stays in its record; end lines with LF or CRLF, "
+        + "or give --raw"
 
     /// Opens the input. Returns nil if the messages are given on the command line.
     private func input() throws(CommandError) -> StandardInput? {
