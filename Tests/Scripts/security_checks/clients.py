@@ -214,6 +214,38 @@ class RPC(Request):
             return Outcome(CLOSED if is_closed else cls.VERDICTS.get(error.code().name, UNCLEAR), text, messages)
 
 
+class Pipelined(RPC):
+    """One operation in a pipeline, whose failure is a result and no status."""
+
+    def __init__(self, kind, **fields):
+        super().__init__("KeyValue.Pipeline", operations=[{kind: fields}])
+
+    def send(self, node, caller):
+        with channel(node, caller) as opened:
+            return self.outcome(self.raising(self.stream(opened, caller)))
+
+    @staticmethod
+    def raising(answers):
+        for answer in answers:
+            if answer.results[0].HasField("failure"):
+                raise FailedOperation(answer.results[0].failure)
+            yield answer
+
+
+class FailedOperation(grpc.RpcError):
+    def __init__(self, failure):
+        self.failure = failure
+
+    def code(self):
+        return next(code for code in grpc.StatusCode if code.value[0] == self.failure.status)
+
+    def details(self):
+        return self.failure.message
+
+    def trailing_metadata(self):
+        return dict(self.failure.metadata)
+
+
 def reads(key):
     return [Curl("GET", f"/get?key={key}"), Redis("GET", key), RPC("KeyValue.Get", key=key.encode())]
 

@@ -4,8 +4,8 @@ Where an allowed request would disturb later cases, it names something that does
 """
 from secured_cluster import PASSWORD, dev_certs
 
-from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, Caller, Command, Curl, Redis, add_topic, reads,
-                      writes)
+from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, Caller, Command, Curl, Pipelined, Redis, add_topic,
+                      reads, writes)
 
 USERS = {
     "reader": ["read:key:app/*", "read:key:exact", "read:topic:orders", "read:group:billing"],
@@ -21,7 +21,8 @@ USERS = {
 def other_writes(key):
     return [Curl("GET", f"/put?key={key}&val=1"), Curl("DELETE", f"/delete?key={key}"), Redis("DELETE", key),
             Redis("DEL", "app/other", key), Redis("SESSION", "1", "SEQ", "1", "SET", key, "1"),
-            RPC("KeyValue.Delete", key=key.encode())]
+            RPC("KeyValue.Delete", key=key.encode()), Pipelined("put", key=key.encode(), value=b"1"),
+            Pipelined("delete", key=key.encode())]
 
 
 def increments(key):
@@ -63,7 +64,7 @@ GROUP_LISTS = [RPC("ConsumerGroups.ListGroups"), Curl("GET", "/console/groups"),
 # The operation, the users besides the administrator who may do it, and its requests.
 CASES = [
     ("read below a prefix", "reader", reads("app/a") + [Curl("GET", "/console/keys?prefix=app/")]),
-    ("read a named key", "reader", reads("exact")),
+    ("read a named key", "reader", reads("exact") + [Pipelined("get", key=b"exact")]),
     ("read a longer key", "", reads("exactly") + [Curl("POST", "/get", {"keyBase64": "ZXhhY3RseQ=="})]),
     ("read beside a prefix", "", reads("app") + [Curl("GET", "/console/keys?prefix=app")]),
     ("write below a prefix", "writer", writes("app/a") + other_writes("app/b") + increments("app/c")),
