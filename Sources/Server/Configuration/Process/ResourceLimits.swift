@@ -49,10 +49,10 @@ package struct ResourceLimits: Sendable {
         max(Self.storeBytesMin, Int(memoryLimitBytes.map { $0 / 4 } ?? min(Self.storeBytesUnlimited, machineBytes / 4)))
     }
 
-    /// The default of `threads`, which leaves a processor to the log and the store. SwiftNIO's own variable goes first.
+    /// The default of `threads`. SwiftNIO's own variable goes before the count of processors.
     var eventLoops: Int {
         let asked = ProcessInfo.processInfo.environment["NIO_SINGLETON_GROUP_LOOP_COUNT"].flatMap { Int($0) }
-        return min(max(1, asked ?? processors - 1), 1024)
+        return min(max(1, asked ?? processors), 1024)
     }
 
     /// The folders of the process's control group for one controller, and of the visible groups above it.
