@@ -110,7 +110,7 @@ extension BrokerGRPCService {
 
     /// Writes a batch's records in chunks, so that a slow consumer throttles decoding instead of filling the writer's
     /// queue.
-    private static func write(
+    static func write(
         _ reader: inout RecordReader, from offset: UInt64, highWatermark: UInt64,
         to response: RPCWriter<Strata_V1_LogEntry>
     ) async throws {

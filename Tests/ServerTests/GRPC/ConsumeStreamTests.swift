@@ -161,6 +161,25 @@ import Testing
         }
     }
 
+    @Test func recordsWithManyHeadersAreWrittenAFewAtATime() async throws {
+        final class Counts: RPCWriterProtocol {
+            let entries = Mutex<[Int]>([])
+            func write(_ element: Strata_V1_LogEntry) { entries.withLock { $0.append(1) } }
+            func write(contentsOf elements: some Sequence<Strata_V1_LogEntry>) {
+                let count = Array(elements).count
+                entries.withLock { $0.append(count) }
+            }
+        }
+        // Such a header takes two bytes in the batch, and dozens when it is decoded.
+        let headers = Array(repeating: RecordHeader(key: "", value: nil), count: 40_000)
+        var batch = RecordBatch()
+        for _ in 0..<3 { batch.append(key: nil, value: [1], headers: headers, timestamp: 1) }
+        var reader = try RecordBatchView(validating: batch.encoded()).reader()
+        let counts = Counts()
+        try await BrokerGRPCService.write(&reader, from: 0, highWatermark: 3, to: RPCWriter(wrapping: counts))
+        #expect(counts.entries.withLock { $0 } == [1, 1, 1])
+    }
+
     @Test func aNodeThatIsNotReadyYetIsWaitedFor() async throws {
         try await withTopic { client, broker in
             broker.store(Self.batch(["a"]), count: 1, in: "events")

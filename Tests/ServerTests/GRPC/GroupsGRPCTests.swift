@@ -117,6 +117,14 @@ private final class FakeGroups: ConsumerGroupService {
         }
     }
 
+    @Test func tooManyCommitsInOneCallAreRefusedTogether() async throws {
+        try await withGroups { client in
+            let many = Strata_V1_CommitManyRequest.with { $0.commits = Array(repeating: .init(), count: 16_385) }
+            let error = await #expect(throws: RPCError.self) { _ = try await client.commitMany(many) }
+            #expect(error?.message.contains("at most 16384 commits") == true)
+        }
+    }
+
     @Test func aMemberReadsCommitsAndLeaves() async throws {
         try await withGroups { client in
             let joined = try await client.heartbeat(Self.join("a"))

@@ -31,6 +31,12 @@ import Testing
         return Array(all.prefix(count * bytes.count))
     }
 
+    @Test func tooManySettingsAreRefusedBeforeAnyIsParsed() {
+        let settings = Dictionary(uniqueKeysWithValues: (0...256).map { ("name\($0)", "1") })
+        let error = #expect(throws: (any Error).self) { try settings.asTopicSettings().get() }
+        #expect(error.map { "\($0)" }?.contains("at most 256 settings") == true)
+    }
+
     private func expectRefusal(_ request: [UInt8], to path: String, limit: Int = RequestShape.elementsMax) {
         let error = #expect(throws: RPCError.self, "\(path)") { try RequestShape.check(request, to: path) }
         #expect(error?.code == .resourceExhausted)
