@@ -1,9 +1,19 @@
 # Five nodes on one machine, watched by Prometheus (http://localhost:9090) and Grafana (http://localhost:3000, where the
-# first login is admin/admin):
-#     docker compose --file Deploy/docker/compose.yaml up --build --detach
+# first login is admin/admin). The compose.yaml at the repository's root includes this file:
+#     docker compose up --detach
+#     docker compose run --rm loadgen
 # The profile `more` has two nodes that join later. Docs/Operations.md says how to add and remove them.
-x-node: &node
+#
+# A client of topics calls each partition's leader at the address that this node advertises. Only the network resolves
+# the nodes' names, so each advertises a fixed IP address, which a Linux host reaches too. If 10.92.92.0/24 is taken,
+# set NODE_NETWORK to three other numbers. If the engine runs in a virtual machine or without root, add desktop.yaml.
+x-image: &image
   image: strata
+  # node1 builds it.
+  pull_policy: never
+
+x-node: &node
+  <<: *image
   restart: unless-stopped
   stop_grace_period: 15s
   ulimits:
@@ -18,8 +28,10 @@ services:
     environment:
       STRATA_ID: node1
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node1
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.11
       STRATA_PEERS: node2:9092,node3:9092,node4:9092,node5:9092
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.11"}
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:8080:8080", "127.0.0.1:6379:6379"]
     volumes: ["node1:/var/lib/strata"]
 
@@ -28,8 +40,10 @@ services:
     environment:
       STRATA_ID: node2
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node2
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.12
       STRATA_PEERS: node1:9092,node3:9092,node4:9092,node5:9092
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.12"}
     volumes: ["node2:/var/lib/strata"]
 
   node3:
@@ -37,8 +51,10 @@ services:
     environment:
       STRATA_ID: node3
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node3
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.13
       STRATA_PEERS: node1:9092,node2:9092,node4:9092,node5:9092
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.13"}
     volumes: ["node3:/var/lib/strata"]
 
   node4:
@@ -46,8 +62,10 @@ services:
     environment:
       STRATA_ID: node4
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node4
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.14
       STRATA_PEERS: node1:9092,node2:9092,node3:9092,node5:9092
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.14"}
     volumes: ["node4:/var/lib/strata"]
 
   node5:
@@ -55,8 +73,10 @@ services:
     environment:
       STRATA_ID: node5
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node5
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.15
       STRATA_PEERS: node1:9092,node2:9092,node3:9092,node4:9092
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.15"}
     volumes: ["node5:/var/lib/strata"]
 
   node6:
@@ -65,9 +85,11 @@ services:
     environment:
       STRATA_ID: node6
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node6
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.16
       STRATA_PEERS: node1:9092,node2:9092,node3:9092
       STRATA_JOIN: "true"
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.16"}
     volumes: ["node6:/var/lib/strata"]
 
   node7:
@@ -76,10 +98,22 @@ services:
     environment:
       STRATA_ID: node7
       STRATA_INSECURE_LISTEN: "true"
-      STRATA_ADVERTISE: node7
+      STRATA_ADVERTISE: ${NODE_NETWORK:-10.92.92}.17
       STRATA_PEERS: node1:9092,node2:9092,node3:9092
       STRATA_JOIN: "true"
+    networks:
+      default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.17"}
     volumes: ["node7:/var/lib/strata"]
+
+  # Starts only with `docker compose run`, whose further words replace the command.
+  loadgen:
+    <<: *image
+    profiles: [load]
+    depends_on: [node1, node2, node3, node4, node5]
+    entrypoint: [strata-loadgen]
+    command: [run, kv-a, "--endpoints=node1:9092"]
+    healthcheck: {disable: true}
+    volumes: ["loadgen:/var/lib/strata"]
 
   prometheus:
     image: prom/prometheus:v3.5.0
@@ -98,6 +132,15 @@ services:
       - ../grafana/dashboards:/var/lib/grafana/dashboards:ro
       - grafana:/var/lib/grafana
 
+networks:
+  default:
+    ipam:
+      config:
+        - subnet: ${NODE_NETWORK:-10.92.92}.0/24
+          gateway: ${NODE_NETWORK:-10.92.92}.1
+          # For all other containers, so that none takes the address of a node that is down.
+          ip_range: ${NODE_NETWORK:-10.92.92}.128/25
+
 volumes:
   node1:
   node2:
@@ -106,5 +149,6 @@ volumes:
   node5:
   node6:
   node7:
+  loadgen:
   prometheus:
   grafana:
