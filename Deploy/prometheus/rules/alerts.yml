@@ -130,3 +130,33 @@ groups:
         annotations:
           summary: "The consumer group {{ $labels.group }} falls further behind"
           runbook_url: Docs/Operations.md#strataconsumersfallbehind
+
+  - name: strata-security
+    rules:
+      - alert: StrataCertificateExpires
+        expr: strata_tls_certificate_expiry_seconds - time() < 21 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          runbook_url: Docs/Operations.md#stratacertificateexpires
+      - alert: StrataCertificateUnusable
+        expr: strata_tls_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} can't use its new certificate files, and would not start again"
+          runbook_url: Docs/Operations.md#stratacertificateunusable
+      - alert: StrataNotSecured
+        expr: strata_insecure_listen == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Anybody who reaches {{ $labels.instance }} can read and change everything"
+          runbook_url: Docs/Operations.md#stratanotsecured
+      - alert: StrataAccessRefused
+        expr: sum by (instance, reason) (rate(strata_access_refused_total{reason!="unavailable"}[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second as {{ $labels.reason }}"
+          runbook_url: Docs/Operations.md#strataaccessrefused

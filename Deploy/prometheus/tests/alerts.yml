@@ -31,6 +31,10 @@ tests:
       - {series: 'strata_request_seconds_bucket{job="strata",instance="node2",api="Put",le="2"}', values: '0+100x90'}
       - {series: 'strata_request_seconds_bucket{job="strata",instance="node2",api="Put",le="+Inf"}', values: '0+100x90'}
       - {series: 'strata_consumer_group_lag_records{job="strata",instance="node2",group="g"}', values: '20000+100x90'}
+      - {series: 'strata_tls_certificate_expiry_seconds{job="strata",instance="node2"}', values: '866400x90'}
+      - {series: 'strata_tls_reload_failed{job="strata",instance="node2"}', values: '1x90'}
+      - {series: 'strata_insecure_listen{job="strata",instance="node2"}', values: '1x90'}
+      - {series: 'strata_access_refused_total{job="strata",instance="node2",reason="denied"}', values: '0+120x90'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 85m
@@ -52,7 +56,25 @@ tests:
           - {labels: '{alertname="StrataFilesRunOut"}', value: 1}
           - {labels: '{alertname="StrataRequestsSlow"}', value: 1}
           - {labels: '{alertname="StrataConsumersFallBehind"}', value: 1}
+          - {labels: '{alertname="StrataCertificateExpires"}', value: 1}
+          - {labels: '{alertname="StrataCertificateUnusable"}', value: 1}
+          - {labels: '{alertname="StrataNotSecured"}', value: 1}
+          - {labels: '{alertname="StrataAccessRefused"}', value: 1}
     alert_rule_test:
+      - alertname: StrataCertificateExpires
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: strata, instance: node2}
+            exp_annotations:
+              summary: "The certificate of node2 expires in 10d 0h 0m 0s"
+              runbook_url: Docs/Operations.md#stratacertificateexpires
+      - alertname: StrataAccessRefused
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: node2, reason: denied}
+            exp_annotations:
+              summary: "node2 refuses 2 requests a second as denied"
+              runbook_url: Docs/Operations.md#strataaccessrefused
       - alertname: StrataRequestsFail
         eval_time: 30m
         exp_alerts:
@@ -82,5 +104,10 @@ tests:
       - {series: 'strata_requests_total{job="strata",instance="node1",api="Put",outcome="rejected"}', values: '0+90x90'}
       - {series: 'strata_requests_total{job="strata",instance="node1",api="Put",outcome="failed"}', values: '0x90'}
       - {series: 'strata_consumer_group_lag_records{job="strata",instance="node1",group="g"}', values: '20000-100x90'}
+      - {series: 'strata_tls_certificate_expiry_seconds{job="strata",instance="node1"}', values: '2592000x90'}
+      - {series: 'strata_tls_reload_failed{job="strata",instance="node1"}', values: '0x20 1 0x68'}
+      - {series: 'strata_insecure_listen{job="strata",instance="node1"}', values: '0x90'}
+      - {series: 'strata_access_refused_total{job="strata",instance="node1",reason="denied"}', values: '0+1x90'}
+      - {series: 'strata_access_refused_total{job="strata",instance="node1",reason="unavailable"}', values: '0+60x90'}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 60m, exp_samples: [{labels: '{}', value: 0}]}
