@@ -25,4 +25,3 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: strata
-    namespace: default

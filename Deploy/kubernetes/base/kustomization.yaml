@@ -9,6 +9,7 @@ resources:
   - access.yaml
   - poddisruptionbudget.yaml
   - networkpolicy.yaml
+components: [../image]
 configMapGenerator:
   - name: strata-node
     files: [node.sh]

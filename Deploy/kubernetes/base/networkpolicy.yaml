@@ -1,5 +1,5 @@
 # Who may connect: nodes to each other; pods labelled `strata/client: "true"` to the client ports; a namespace labelled
-# `strata/monitoring: "true"` to the metrics. There is no password between nodes, so the peers' port is for them only.
+# `strata/monitoring: "true"` to the metrics. The peers' port is for nodes only.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,7 +1,8 @@
 #!/bin/sh
 # What a pod of the StatefulSet does besides running a node: it finds the others by their names, has itself added to the
 # cluster when the set was scaled up, and removed when it was scaled down. A restart must never look like either.
-#     node.sh run | join (after the start) | leave (before the stop)
+#     node.sh run | leave (before the stop)
+# A new pod may have no network for a while, so `run` does in the background what needs other nodes.
 # FOUNDERS is the number of pods that form the cluster at its very first start. It never changes after that.
 set -eu
 
@@ -12,6 +13,7 @@ set_name=${name%-*}
 ordinal=${name##*-}
 leaving=/var/lib/strata/leaving
 data=/var/lib/strata/data
+self=http${STRATA_TLS_CERTIFICATE:+s}://127.0.0.1:8080
 
 say() { echo "node.sh: $*" >&2; }
 
@@ -35,6 +37,12 @@ cluster() {
     return 1
 }
 
+# A folder has one from the moment that its node is a member.
+has_cluster_id() { grep -qs '"clusterID"' "$data/node/node.json"; }
+
+# Without credentials, so it takes any certificate.
+answers() { curl --fail --silent --insecure --max-time 5 --output /dev/null "$self$1"; }
+
 # Members stand in a table, with their addresses behind their names.
 is_member() { echo "$1" | grep -q "^$name  *[^ ]*:9092 "; }
 
@@ -46,38 +54,69 @@ remove() {
     [ -n "$status" ]
 }
 
+# A founder joins only if it lost its volume and the others still form the cluster. If it can't ask them yet, it starts
+# as a founder. The cluster then refuses it, the container restarts, and this function decides again.
+must_join() {
+    if has_cluster_id; then return 1; fi
+    [ "$ordinal" -ge "$FOUNDERS" ] || { status=$(cluster) && ! is_member "$status"; }
+}
+
 run() {
     if [ -e "$leaving" ]; then
         # The set was scaled down, and up again later: what this volume holds belongs to the member that was removed.
         until remove; do say "waiting for a member to answer"; sleep 1; done
         rm -rf "$data" "$leaving"
     fi
-    # A founder that lost its volume joins the cluster that the others still form.
-    if [ "$ordinal" -ge "$FOUNDERS" ] || { [ ! -e "$data" ] && cluster >/dev/null; }; then
+    if must_join; then
         export STRATA_JOIN=true
+        join &
+    fi
+    # In the mode `allow` the other nodes may not speak TLS yet.
+    if [ "$ordinal" = 0 ] && [ -n "${ADMIN_PASSWORD_FILE:-}" ] && [ "${STRATA_TLS_MODE:-}" != allow ]; then
+        keep_users &
     fi
     STRATA_PEERS=$(peers | sed 's/$/:9092/' | paste -s -d , -)
     export STRATA_PEERS STRATA_ID="$name" STRATA_ADVERTISE="$name.$domain" STRATA_DATA="$data"
     exec strata
 }
 
-# Ends at once on a member, and on a founder while there is no cluster yet.
+# Has the node added. Until then the pod is not ready, and the node logs what it waits for.
 join() {
-    tries=0
-    while [ "$tries" -lt 120 ]; do
-        if status=$(cluster); then
-            if is_member "$status"; then return; fi
-            if echo "$status" | grep -q "^$name waits to be added"; then
-                strata cluster add "$name" --endpoint "$(echo "$status" | head -n 1):8080" >&2 || true
-            fi
-        elif [ "$ordinal" -lt "$FOUNDERS" ]; then
-            return
+    until has_cluster_id; do
+        if status=$(cluster) && echo "$status" | grep -q "^$name waits to be added"; then
+            strata cluster add "$name" --endpoint "$(echo "$status" | head -n 1):8080" >&2 || true
         fi
-        tries=$((tries + 1))
         sleep 1
     done
-    say "the cluster did not take $name in"
-    exit 1
+}
+
+as_admin() { strata users "$@" --user admin --password-file "$ADMIN_PASSWORD_FILE"; }
+add_user() { as_admin list | grep -q "^$1 " || as_admin add "$1" --role "$2"; }
+
+# Makes the administrator and the users of the certificates from make-secrets. Each step may be repeated.
+make_users() {
+    if [ -e "$data/bootstrap-token" ]; then
+        strata users bootstrap admin --bootstrap-file "$data/bootstrap-token" \
+            --new-password-file "$ADMIN_PASSWORD_FILE" || return
+    fi
+    as_admin set-role loadgen read:cluster 'read:key:*' 'write:key:*' 'read:topic:*' 'write:topic:*' \
+        'manage:topic:*' 'read:group:*' 'manage:group:*' &&
+        as_admin set-role membership read:cluster manage:cluster &&
+        add_user prometheus monitor && add_user loadgen loadgen && add_user membership membership
+}
+
+# The user `membership` is made last, so all is done once it can sign in.
+has_users() {
+    curl --fail --silent --max-time 5 --cacert "$STRATA_CA_FILE" --cert "$STRATA_CERT_FILE" --key "$STRATA_KEY_FILE" \
+        "$self/whoami" | grep -q '"membership"'
+}
+
+keep_users() {
+    until answers /readyz; do sleep 1; done
+    until has_users; do
+        make_users >&2 || { say "the users are not made yet; check the Secret strata-admin"; sleep 5; }
+        sleep 1
+    done
 }
 
 # Removes the node only when the set is to have fewer pods than this one's number says; a set that is stopped (0 pods),
@@ -94,10 +133,10 @@ leave() {
     touch "$leaving"
     remove
     # The node gives its groups away, and ends by itself once each has let it go.
-    while curl --fail --silent --max-time 5 --output /dev/null http://127.0.0.1:8080/healthz; do sleep 1; done
+    while answers /healthz; do sleep 1; done
 }
 
 case "${1:-}" in
-    run | join | leave) "$1" ;;
-    *) say "write run, join or leave"; exit 64 ;;
+    run | leave) "$1" ;;
+    *) say "write run or leave"; exit 64 ;;
 esac

@@ -36,6 +36,7 @@ spec:
       containers:
         - name: strata
           image: strata
+          imagePullPolicy: IfNotPresent
           command: [/bin/sh, /etc/strata/node.sh, run]
           env:
             - {name: FOUNDERS, value: "3"}
@@ -43,7 +44,7 @@ spec:
             - {name: STRATA_HTTP, value: "0.0.0.0:8080"}
             - {name: STRATA_RESP, value: "0.0.0.0:6379"}
             - {name: STRATA_PEER_PORT, value: "9093"}
-            # Without TLS and users: only the network policy keeps strangers out.
+            # Only the network policy keeps strangers out. overlays/production has TLS and users instead.
             - {name: STRATA_INSECURE_LISTEN, value: "true"}
           ports:
             - {name: grpc, containerPort: 9092}
@@ -51,8 +52,6 @@ spec:
             - {name: resp, containerPort: 6379}
             - {name: peers, containerPort: 9093}
           lifecycle:
-            postStart:
-              exec: {command: [/bin/sh, /etc/strata/node.sh, join]}
             preStop:
               exec: {command: [/bin/sh, /etc/strata/node.sh, leave]}
           startupProbe:

@@ -15,14 +15,17 @@ spec:
       labels: {strata/client: "true"}
     spec:
       restartPolicy: Never
+      automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
+        fsGroup: 10001
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: load
           image: strata
+          imagePullPolicy: IfNotPresent
           command:
             - strata-loadgen
             - run
@@ -33,6 +36,9 @@ spec:
             - --duration=30
             - --json
             - --no-write
+          # Beside secured nodes, this config map and the Secret below hold the credentials.
+          envFrom:
+            - configMapRef: {name: strata-load, optional: true}
           env:
             - name: JOB_COMPLETION_INDEX
               valueFrom:
@@ -41,8 +47,14 @@ spec:
             - name: JOB
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/controller-uid']"}
+          # So little that all four start on a small cluster. Give each two processors for figures that you rely on.
           resources:
-            requests: {cpu: "2", memory: 1Gi}
+            requests: {cpu: 100m, memory: 256Mi}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: tls, mountPath: /etc/strata-tls, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: strata-load, defaultMode: 0440, optional: true}

@@ -1,7 +1,11 @@
-# The load generator from several pods at once: kubectl apply --kustomize Deploy/kubernetes/load
+# The load generator from several pods at once. It measures the nodes of its own namespace, secured or not:
+#     kubectl apply --namespace strata --kustomize Deploy/kubernetes/load
 # One result of all, when the Job is complete:
-#   for pod in $(kubectl get pods --selector job-name=strata-load --output name); do kubectl logs $pod > ${pod#pod/}.log; done
-#   LoadGen merge strata-load-*.log
+#     for pod in $(kubectl get pods --namespace strata --selector job-name=strata-load --output name); do
+#         kubectl logs --namespace strata $pod >${pod#pod/}.log
+#     done
+#     strata-loadgen merge strata-load-*.log
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [job.yaml]
+components: [../image]

@@ -1,7 +1,6 @@
 # Three small nodes that may share a machine, as in kind or minikube.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: default
 resources: [../../base]
 patches:
   - target: {kind: StatefulSet, name: strata}
