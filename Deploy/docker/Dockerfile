@@ -7,7 +7,7 @@ FROM swift:6.3.1-bookworm AS build
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libjemalloc-dev liblz4-dev liburing-dev libzstd-dev pkg-config zlib1g-dev \
+        libjemalloc-dev liblz4-dev liburing-dev libzstd-dev pkg-config python3 zlib1g-dev \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
@@ -18,6 +18,13 @@ RUN swift build --configuration release --static-swift-stdlib --product Server \
     && folder="$(swift build --configuration release --static-swift-stdlib --show-bin-path)" \
     && install -D --strip "$folder/Server" /image/usr/bin/strata \
     && install -D --strip "$folder/LoadGen" /image/usr/bin/strata-loadgen
+RUN mkdir -p /image/usr/share/man/man1 \
+    && /image/usr/bin/strata --version >/tmp/version \
+    && for name in strata strata-loadgen; do \
+        "/image/usr/bin/$name" --experimental-dump-help >/tmp/help.json \
+        && Deploy/debian/make-manual "$(cut -d ' ' -f 2 /tmp/version)" "$(date +%F)" \
+            </tmp/help.json >"/image/usr/share/man/man1/$name.1" || exit 1; \
+    done
 
 FROM debian:bookworm-slim
 
@@ -42,8 +49,8 @@ WORKDIR /var/lib/strata
 VOLUME /var/lib/strata
 EXPOSE 6379 8080 9092 9093
 
-# A node hands its leaderships over before it ends, within 5 seconds. It runs as process 1 and has no children, so it
-# needs no init process.
+# A node hands its leaderships over before it ends, within 5 seconds. It runs as process 1 and starts no children, so
+# it needs no init process.
 STOPSIGNAL SIGTERM
 # The check sends no secret, so it takes any certificate.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=3 \
