@@ -1,8 +1,13 @@
 """Hosts made of Linux namespaces, each with a network, a host name and files of its own, and one bridge between them.
 For scripts that run nodes as on several machines. Needs root, and a network namespace of the script's own."""
+import contextlib
 import http.client
 import itertools
+import os
+import pathlib
+import signal
 import subprocess
+import threading
 import time
 
 GATEWAY = "10.77.0.1"
@@ -42,9 +47,11 @@ def wait(what, condition):
     raise RuntimeError(f"waited {WAIT_SECONDS} seconds until {what}")
 
 
-def call(address, method, path, body=None):
+def call(address, method, path, body=None, tls=None, port=8080):
     """An HTTP call to a node: status and text; 0 when nobody answers."""
-    connection = http.client.HTTPConnection(address, 8080, timeout=5)
+    connection = (
+        http.client.HTTPSConnection(address, port, timeout=5, context=tls) if tls
+        else http.client.HTTPConnection(address, port, timeout=5))
     try:
         connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
         answer = connection.getresponse()
@@ -63,9 +70,35 @@ class Network:
     numbers = itertools.count(2)
 
     def __init__(self, work):
-        self.work, self.names = work, {}
+        self.work, self.names, self.hosts, self.servers, self.is_closed = work, {}, [], [], False
+        # The TLS context with which the script itself calls nodes.
+        self.tls = None
         self.file = work / "hosts"
         self.file.touch()
+        self.write()
+
+    def volume(self, name, user):
+        folder = self.work / "volumes" / name
+        folder.mkdir(parents=True, exist_ok=True)
+        os.chown(folder, user, user)
+        return folder
+
+    def serve(self, server):
+        """Runs a server of `socketserver` until the network is closed."""
+        self.servers.append(server)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+    def close(self):
+        self.is_closed = True
+        for host in self.hosts:
+            host.close()
+        for server in self.servers:
+            server.shutdown()
+            server.socket.close()
+        run("ip", "neighbour", "flush", "dev", "bridge")
+
+    def publish(self, names, address):
+        self.names[names] = address
         self.write()
 
     def write(self):
@@ -89,19 +122,24 @@ class Host:
             stdout=subprocess.PIPE, text=True)
         if self.holder.stdout.readline() != "ready\n":
             raise RuntimeError("this machine can't make hosts of namespaces")
-        run("ip", "link", "add", f"host{number}", "type", "veth", "peer", "name", "eth0", "netns", self.holder.pid)
-        run("ip", "link", "set", f"host{number}", "master", "bridge", "up")
+        self.link = f"host{number}"
+        run("ip", "link", "add", self.link, "type", "veth", "peer", "name", "eth0", "netns", self.holder.pid)
+        self.connect(True)
         self.inside = ["nsenter", f"--target={self.holder.pid}", "--net", "--mount", "--uts"]
+        network.hosts.append(self)
 
-    def move(self):
-        """Gives it a new address, which its names lead to from now on."""
+    def connect(self, is_connected):
+        """A host that is not connected keeps its address, but its packets get lost."""
+        run("ip", "link", "set", self.link, *(["master", "bridge"] if is_connected else ["nomaster"]), "up")
+
+    def move(self, address=None):
+        """Gives it this address or a new one, which its names lead to from now on."""
         number = next(Network.numbers)
-        self.address = f"10.77.{number // 200}.{number % 200 + 2}"
+        self.address = address or f"10.77.{number // 200}.{number % 200 + 2}"
         run(*self.inside, "ip", "address", "flush", "dev", "eth0")
         run(*self.inside, "ip", "address", "add", f"{self.address}/16", "dev", "eth0")
         run(*self.inside, "ip", "link", "set", "eth0", "up")
-        self.network.names[self.names] = self.address
-        self.network.write()
+        self.network.publish(self.names, self.address)
 
     def command(self, arguments, environment, user):
         path = f"{self.network.work}/bin:/usr/bin:/bin"
@@ -111,14 +149,35 @@ class Host:
             "--ignore-environment", "--chdir=/var/lib/strata", f"PATH={path}", *variables, *arguments]
 
     def start(self, arguments, environment, user):
-        self.move()
+        self.kill()
         with (self.network.work / f"{self.names.split()[-1]}.log").open("a") as log:
-            self.process = subprocess.Popen(self.command(arguments, environment, user), stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                self.command(arguments, environment, user), stdout=log, stderr=log, start_new_session=True)
+
+    def program(self):
+        """The name of the program that its process runs now."""
+        with contextlib.suppress(OSError):
+            return pathlib.Path(f"/proc/{self.process.pid}/comm").read_text().strip()
+        return None
 
     def stop(self):
         """SIGTERM, as every engine does; a node that was removed may have ended before."""
         self.process.terminate()
         self.process.wait(timeout=30)
 
+    def kill(self):
+        """Ends its process with all that this has started, as the end of a container does."""
+        with contextlib.suppress(ProcessLookupError):
+            if self.process:
+                os.killpg(self.process.pid, signal.SIGKILL)
+
+    def close(self):
+        self.kill()
+        self.holder.kill()
+        self.holder.wait()
+
+    def call(self, method, path, body=None):
+        return call(self.address, method, path, body, self.network.tls)
+
     def is_ready(self):
-        return call(self.address, "GET", "/readyz")[0] == 200
+        return self.call("GET", "/readyz")[0] == 200
