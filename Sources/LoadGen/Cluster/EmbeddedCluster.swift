@@ -161,9 +161,8 @@ package final class EmbeddedCluster {
         if !peers.isEmpty {
             arguments += ["--peers", peers.joined(separator: ",")]
         }
-        if isProxied {
-            arguments += ["--peer-port", "\(ports[3])"]
-        }
+        // Always given: the nodes inherit the environment, and the image sets one STRATA_PEER_PORT.
+        arguments += ["--peer-port", isProxied ? "\(ports[3])" : "0"]
         var node = EmbeddedNode(
             name: name, grpc: try SocketAddress(host: own, port: ports[0]),
             http: try SocketAddress(host: own, port: ports[1]),
