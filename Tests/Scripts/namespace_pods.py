@@ -14,7 +14,7 @@ from pathlib import Path
 
 from namespace_hosts import GATEWAY, Host, call, run, wait
 
-# The longest that a late network is held back.
+# The longest delay of a late network.
 DELAY_SECONDS = 12
 
 
