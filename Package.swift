@@ -212,7 +212,7 @@ let package = Package(
         part(
             "FrontEndKit", in: "Server/FrontEnd",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "KeyValue", "PosixIO", "Raft", "ServerConfig",
+                "AccessControl", "Base", "Broker", "Cluster", "KeyValue", "PosixIO", "Raft", "Records", "ServerConfig",
                 "Telemetry", "UserInput", embeddedNIO, hummingbird, lifecycle, logging, system, tracing,
             ] + grpc + nio + tls + cryptography),
         part(

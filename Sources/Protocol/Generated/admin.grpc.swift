@@ -127,6 +127,19 @@ public enum Strata_V1_Admin: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "PreviewRecords" metadata.
+        public enum PreviewRecords: Sendable {
+            /// Request type for "PreviewRecords".
+            public typealias Input = Strata_V1_PreviewRecordsRequest
+            /// Response type for "PreviewRecords".
+            public typealias Output = Strata_V1_PreviewRecordsResponse
+            /// Descriptor for "PreviewRecords".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "strata.v1.Admin"),
+                method: "PreviewRecords",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "strata.v1.Admin" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             DeleteTopic.descriptor,
@@ -136,7 +149,8 @@ public enum Strata_V1_Admin: Sendable {
             PlacePartition.descriptor,
             CheckPlacement.descriptor,
             BalanceReplicas.descriptor,
-            DescribeNode.descriptor
+            DescribeNode.descriptor,
+            PreviewRecords.descriptor
         ]
     }
 }
@@ -307,6 +321,24 @@ extension Strata_V1_Admin {
             request: GRPCCore.StreamingServerRequest<Strata_V1_DescribeNodeRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_DescribeNodeResponse>
+
+        /// Handle the "PreviewRecords" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > The beginnings of the newest records in the asked node's replica of a partition.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Strata_V1_PreviewRecordsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Strata_V1_PreviewRecordsResponse` messages.
+        func previewRecords(
+            request: GRPCCore.StreamingServerRequest<Strata_V1_PreviewRecordsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_PreviewRecordsResponse>
     }
 
     /// Service protocol for the "strata.v1.Admin" service.
@@ -461,6 +493,24 @@ extension Strata_V1_Admin {
             request: GRPCCore.ServerRequest<Strata_V1_DescribeNodeRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Strata_V1_DescribeNodeResponse>
+
+        /// Handle the "PreviewRecords" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > The beginnings of the newest records in the asked node's replica of a partition.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_PreviewRecordsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Strata_V1_PreviewRecordsResponse` message.
+        func previewRecords(
+            request: GRPCCore.ServerRequest<Strata_V1_PreviewRecordsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Strata_V1_PreviewRecordsResponse>
     }
 
     /// Simple service protocol for the "strata.v1.Admin" service.
@@ -613,6 +663,24 @@ extension Strata_V1_Admin {
             request: Strata_V1_DescribeNodeRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Strata_V1_DescribeNodeResponse
+
+        /// Handle the "PreviewRecords" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > The beginnings of the newest records in the asked node's replica of a partition.
+        ///
+        /// - Parameters:
+        ///   - request: A `Strata_V1_PreviewRecordsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Strata_V1_PreviewRecordsResponse` to respond with.
+        func previewRecords(
+            request: Strata_V1_PreviewRecordsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Strata_V1_PreviewRecordsResponse
     }
 }
 
@@ -708,6 +776,17 @@ extension Strata_V1_Admin.StreamingServiceProtocol {
                 )
             }
         )
+        router.registerHandler(
+            forMethod: Strata_V1_Admin.Method.PreviewRecords.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_PreviewRecordsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_PreviewRecordsResponse>(),
+            handler: { request, context in
+                try await self.previewRecords(
+                    request: request,
+                    context: context
+                )
+            }
+        )
     }
 }
 
@@ -796,6 +875,17 @@ extension Strata_V1_Admin.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_DescribeNodeResponse> {
         let response = try await self.describeNode(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func previewRecords(
+        request: GRPCCore.StreamingServerRequest<Strata_V1_PreviewRecordsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Strata_V1_PreviewRecordsResponse> {
+        let response = try await self.previewRecords(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -903,6 +993,19 @@ extension Strata_V1_Admin.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Strata_V1_DescribeNodeResponse> {
         return GRPCCore.ServerResponse<Strata_V1_DescribeNodeResponse>(
             message: try await self.describeNode(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func previewRecords(
+        request: GRPCCore.ServerRequest<Strata_V1_PreviewRecordsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Strata_V1_PreviewRecordsResponse> {
+        return GRPCCore.ServerResponse<Strata_V1_PreviewRecordsResponse>(
+            message: try await self.previewRecords(
                 request: request.message,
                 context: context
             ),
@@ -1103,6 +1206,29 @@ extension Strata_V1_Admin {
             deserializer: some GRPCCore.MessageDeserializer<Strata_V1_DescribeNodeResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_DescribeNodeResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "PreviewRecords" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > The beginnings of the newest records in the asked node's replica of a partition.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_PreviewRecordsRequest` message.
+        ///   - serializer: A serializer for `Strata_V1_PreviewRecordsRequest` messages.
+        ///   - deserializer: A deserializer for `Strata_V1_PreviewRecordsResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func previewRecords<Result>(
+            request: GRPCCore.ClientRequest<Strata_V1_PreviewRecordsRequest>,
+            serializer: some GRPCCore.MessageSerializer<Strata_V1_PreviewRecordsRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Strata_V1_PreviewRecordsResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_PreviewRecordsResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -1394,6 +1520,40 @@ extension Strata_V1_Admin {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "PreviewRecords" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > The beginnings of the newest records in the asked node's replica of a partition.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Strata_V1_PreviewRecordsRequest` message.
+        ///   - serializer: A serializer for `Strata_V1_PreviewRecordsRequest` messages.
+        ///   - deserializer: A deserializer for `Strata_V1_PreviewRecordsResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func previewRecords<Result>(
+            request: GRPCCore.ClientRequest<Strata_V1_PreviewRecordsRequest>,
+            serializer: some GRPCCore.MessageSerializer<Strata_V1_PreviewRecordsRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Strata_V1_PreviewRecordsResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_PreviewRecordsResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Strata_V1_Admin.Method.PreviewRecords.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -1628,6 +1788,35 @@ extension Strata_V1_Admin.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_DescribeNodeRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_DescribeNodeResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "PreviewRecords" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > The beginnings of the newest records in the asked node's replica of a partition.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Strata_V1_PreviewRecordsRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func previewRecords<Result>(
+        request: GRPCCore.ClientRequest<Strata_V1_PreviewRecordsRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_PreviewRecordsResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.previewRecords(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Strata_V1_PreviewRecordsRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Strata_V1_PreviewRecordsResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -1896,6 +2085,39 @@ extension Strata_V1_Admin.ClientProtocol {
             metadata: metadata
         )
         return try await self.describeNode(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "PreviewRecords" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > The beginnings of the newest records in the asked node's replica of a partition.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func previewRecords<Result>(
+        _ message: Strata_V1_PreviewRecordsRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Strata_V1_PreviewRecordsResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Strata_V1_PreviewRecordsRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.previewRecords(
             request: request,
             options: options,
             onResponse: handleResponse

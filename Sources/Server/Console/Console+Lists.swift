@@ -21,6 +21,14 @@ extension Console {
             let partitions, held, leaderless: Int
             let records, bytes: UInt64?
             let details: [Partition]?
+            let settings: [Setting]?
+            /// 0 stands for a replica on every member.
+            let replicas: UInt32
+        }
+
+        struct Setting: Encodable {
+            let name, value: String
+            let isDefault: Bool
         }
 
         struct Partition: Encodable {
@@ -54,7 +62,7 @@ extension Console {
     }
 
     /// Needs no quorum.
-    /// - Parameter detailed: the topic whose partitions are listed too.
+    /// - Parameter detailed: the topic whose partitions and settings are listed too.
     func topics(detailed: String?, where isVisible: (String) -> Bool) throws -> TopicList {
         guard let sizes = gate.current?.brokerStatistics().topics else { throw gate.notYet }
         let all = gate.describe().topics.filter { !$0.isInternal && isVisible($0.name) }.sorted { $0.name < $1.name }
@@ -67,9 +75,14 @@ extension Console {
                 leaderless: topic.partitions.count { $0.leader == nil || $0.isLeaderLost },
                 records: held.isEmpty || known.count < held.count ? nil : records,
                 bytes: held.isEmpty ? nil : sizes.first { $0.name == topic.name }?.logBytes,
-                details: topic.name == detailed ? topic.partitions.map(details) : nil)
+                details: topic.name == detailed ? topic.partitions.map(details) : nil,
+                settings: topic.name == detailed ? settings(of: topic) : nil, replicas: topic.replicationFactor)
         }
         return TopicList(topics: topics, total: all.count)
+    }
+
+    private func settings(of topic: TopicDescription) -> [TopicList.Setting] {
+        topic.settings.effective.map { TopicList.Setting(name: $0.name, value: $0.value, isDefault: $0.isDefault) }
     }
 
     private func details(of partition: PartitionDescription) -> TopicList.Partition {

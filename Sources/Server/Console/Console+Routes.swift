@@ -20,6 +20,7 @@ extension Console {
         table.add(
             "/console/topics", status,
             [([.get], .authenticated, listTopics), ([.post], .someOf(.manage, .topic), createTopic)])
+        table.add("/console/records", status, [([.get], .someOf(.read, .topic), listRecords)])
         table.add("/console/groups", status, [([.get], .authenticated, listGroups)])
         table.add("/console/keys", status, [([.get], .someOf(.read, .key), listKeys)])
         table.add("/console/reports", status, [([.get], monitor, listReports)])
@@ -65,6 +66,29 @@ extension Console {
                 .get()
         }
         return try answer(ChangeAnswer(success: true))
+    }
+
+    private func listRecords(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let parameters: QueryParameters = try query(request, known: ["topic", "partition"])
+        guard let name: String = parameters.first("topic").map({ String(decoding: $0, as: UTF8.self) }) else {
+            throw HTTPProblem.badRequest("'topic' is missing; ask for /console/records?topic=orders")
+        }
+        let layer: ServiceRequests = ServiceRequests { [gate] in gate.topicName($0) }
+        try await layer.permit(.previewRecords(name), from: context.caller)
+        guard gate.current != nil else { throw gate.notYet }
+        guard let topic: TopicDescription = gate.describe().topics.first(where: { $0.name == name && !$0.isInternal })
+        else { throw HTTPProblem(status: .notFound, sentence: "there is no such topic; /console/topics lists them") }
+        var partitions: [PartitionDescription] = topic.partitions
+        if let text: [UInt8] = parameters.first("partition") {
+            let number: UInt32? = UInt32(String(decoding: text, as: UTF8.self))
+            partitions.removeAll { $0.partition != number }
+            guard !partitions.isEmpty else {
+                throw HTTPProblem.badRequest("'partition' must be a number from 0 to \(topic.partitions.count - 1)")
+            }
+        }
+        let listing: RecordListing = try await newestRecords(of: name, in: partitions)
+        try await layer.release(answerOf: .previewRecords(name), to: context.caller)
+        return .console("application/json", .init(byteBuffer: listing.json))
     }
 
     private func listGroups(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {

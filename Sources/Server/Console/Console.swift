@@ -1,5 +1,5 @@
-// The web console (Docs/Console.md) as a service. While a stream is open, it samples the node once a second for all
-// streams together. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
+// The web console (Docs/Console.md) as a service. While a stream is open, it samples the members once a second for
+// all streams. Sampling must never need a quorum, because the console is needed most on a node that is cut off.
 import Broker
 import Cluster
 import FileIO
@@ -16,12 +16,12 @@ import Synchronization
 /// Serves the page and its API. It must stop before the HTTP server, which waits for open responses.
 package final class Console: Service {
     static let eventInterval = Duration.seconds(1)
-    /// Asking the other members for their version and lag costs a connection to each, so their answers are reused.
-    static let memberReportsAgeMax = Duration.seconds(5)
     /// How long the console waits for one answer of the engine.
     static let waitMillisecondsMax: Int64 = 2000
     /// The maximum number of running and queued disk reads for listings and reports.
     static let diskReadsMax = 8
+    /// The maximum number of running listings of records.
+    static let recordListingsMax: Int = 4
 
     let gate: ServiceGate
     let reports: ReportFolder?
@@ -31,6 +31,7 @@ package final class Console: Service {
     private let options: [String: String]
     private let isExposed: Bool
     private let diskReads = Atomic<Int>(0)
+    private let recordListings = Atomic<Int>(0)
     private let disk = DispatchQueue(label: "strata-console", qos: .utility)
 
     package init(_ configuration: ServerConfiguration, gate: ServiceGate, requests: RequestMetrics) {
@@ -60,19 +61,15 @@ package final class Console: Service {
 
     /// Sends events until the last stream has ended.
     private func publish(until end: StreamEnd) async throws {
-        var members: [NodeID: MemberReport] = [:]
-        var asked = ContinuousClock.now
         while !streams.isEmpty {
             let next = ContinuousClock.now + Self.eventInterval
             let overview = try? await PendingRequests.shared.run(.read, within: Self.waitMillisecondsMax, until: end) {
                 gate.overview(completion: $0)
             }.get()
+            var members: [NodeID: MemberReport] = [:]
             if let overview {
                 let heard = overview.membership.members.map(\.member).filter { overview.heard.contains($0.id) }
-                if Set(heard.map(\.id)) != Set(members.keys) || asked.duration(to: .now) > Self.memberReportsAgeMax {
-                    members = await gate.reports(from: heard)
-                    asked = .now
-                }
+                members = await gate.reports(from: heard)
             }
             if let json = try? Self.json(event(overview, members)) {
                 var text = ByteBuffer(string: "data: ")
@@ -87,11 +84,43 @@ package final class Console: Service {
     private func event(_ overview: ClusterOverview?, _ members: [NodeID: MemberReport]) -> ConsoleEvent {
         let (status, space) = (gate.status(), gate.current?.disk.space)
         let cluster = overview.map { ClusterDocument($0, reports: members, applicants: gate.applicants) }
+        let own: NodeTraffic = requests.traffic
+        var nodes: [String: NodeTraffic] = [status.nodeID: own]
+        for member in overview?.membership.members.map(\.member) ?? [] {
+            if let traffic: NodeTraffic = members[member.id]?.traffic { nodes[member.name] = traffic }
+        }
         return ConsoleEvent(
             node: status.nodeID, options: options, cluster: cluster,
             removed: overview?.membership.removed.map(\.name) ?? [],
             alerts: ConsoleAlert.all(status, cluster, isExposed: isExposed), freeBytes: space?.freeBytes,
-            diskBytes: space?.totalBytes, traffic: requests.totals, slow: requests.slow.newestFirst)
+            diskBytes: space?.totalBytes, traffic: own.frontEnds, nodes: nodes, slow: requests.slow.newestFirst)
+    }
+
+    /// Reads the partitions at the same time, each from a node that has it.
+    func newestRecords(of topic: String, in partitions: [PartitionDescription]) async throws -> RecordListing {
+        defer { recordListings.subtract(1, ordering: .relaxed) }
+        guard recordListings.add(1, ordering: .relaxed).newValue <= Self.recordListingsMax else {
+            throw RequestError.tooManyReads
+        }
+        var listing: RecordListing = RecordListing(skipped: max(0, partitions.count - RecordListing.partitionsMax))
+        await withTaskGroup(of: (UInt32, [RecordPreview]?, problem: String?).self) { [gate] group in
+            for partition in partitions.prefix(RecordListing.partitionsMax) {
+                group.addTask {
+                    do {
+                        let records: [RecordPreview] = try await gate.newestRecords(
+                            of: topic, partition, within: Self.waitMillisecondsMax)
+                        return (partition.partition, records, nil)
+                    } catch {
+                        return (partition.partition, nil, "\(error)")
+                    }
+                }
+            }
+            for await (number, records, problem) in group {
+                listing.previews[number] = records
+                listing.problems[number] = problem
+            }
+        }
+        return listing
     }
 
     /// Runs work that blocks, one at a time and away from the threads that read for clients.

@@ -17,7 +17,10 @@ struct ConsoleEvent: Encodable {
     let removed: [String]
     let alerts: [ConsoleAlert]
     let freeBytes, diskBytes: UInt64?
+    /// This node's.
     let traffic: [FrontEndTotals]
+    /// The traffic of this node, and of each other member that has just told it.
+    let nodes: [String: NodeTraffic]
     let boundsMilliseconds = Histogram.bounds.map { Double($0) / 1e6 }
     let slow: [SlowOperations.Entry]
     let slowMilliseconds = SlowOperations.thresholdNanoseconds / 1_000_000

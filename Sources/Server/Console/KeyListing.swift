@@ -3,6 +3,7 @@
 import AccessControl
 import Crypto
 import Foundation
+import FrontEndKit
 import KeyValue
 import NIOCore
 import ServerConfig
@@ -13,7 +14,6 @@ struct KeyListing {
     static let keysMax = 100
     /// A page ends early when its keys and whole values have reached this size.
     static let pageBytesMax = 1024 * 1024
-    static let shownValueBytesMax = 256
 
     private var entries: [JSONText] = []
     private var bytes = 0
@@ -52,13 +52,11 @@ struct KeyListing {
     }
 
     private mutating func add(_ key: [UInt8], _ value: [UInt8]) {
-        // Text is cut between characters: up to three continuation bytes (10xxxxxx) follow a first byte.
-        var shown = min(value.count, Self.shownValueBytesMax)
-        for _ in 0..<3 where shown < value.count && value[shown] & 0xC0 == 0x80 { shown -= 1 }
+        let shown: RecordPreview.Excerpt = RecordPreview.Excerpt(value[...])
         var entry = JSONText()
         entry.write("key", bytes: key)
-        entry.write("value", bytes: Array(value[..<shown]))
-        entry.write("isCut", shown < value.count)
+        entry.write("value", bytes: shown.head)
+        entry.write("isCut", shown.isCut)
         entry.write("bytes", UInt64(value.count))
         // The digest shows a watcher a change behind the cut.
         entry.write("digest", Data(SHA256.hash(data: value)).base64EncodedString())

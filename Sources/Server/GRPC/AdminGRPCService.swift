@@ -1,6 +1,7 @@
 // The administration of topics over gRPC: it only translates. Every refusal is a status that carries the error's code.
 package import Broker
 package import Cluster
+import Foundation
 package import FrontEndKit
 import GRPCCore
 import Raft
@@ -14,13 +15,16 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     let cluster: any ClusterAdministration
     /// Returns this node's details.
     package let node: @Sendable () -> NodeDetails
+    let broker: any BrokerService
+    let requests: RequestMetrics
     let pending: PendingRequests
 
     package init(
-        topics: any TopicAdministration, cluster: any ClusterAdministration,
-        node: @escaping @Sendable () -> NodeDetails,
-        pending: PendingRequests = .shared
+        topics: any TopicAdministration, cluster: any ClusterAdministration, broker: any BrokerService,
+        requests: RequestMetrics, node: @escaping @Sendable () -> NodeDetails, pending: PendingRequests = .shared
     ) {
+        self.broker = broker
+        self.requests = requests
         self.topics = topics
         self.cluster = cluster
         self.node = node
@@ -123,6 +127,7 @@ extension AdminGRPCService {
             response.listeners = details.listeners
             response.switches = details.runtimeOptions
             response.leadsKeys = details.leadsKeys
+            response.traffic = Strata_V1_NodeTraffic(requests.traffic)
             response.groups = details.groups.map { group, position in
                 .with {
                     $0.group = group
@@ -133,6 +138,60 @@ extension AdminGRPCService {
                 }
             }
         }
+    }
+
+    func previewRecords(
+        request: Strata_V1_PreviewRecordsRequest, context: ServerContext
+    ) async throws -> Strata_V1_PreviewRecordsResponse {
+        do {
+            let records: [RecordPreview] = try await RecordPreview.newest(
+                of: request.topic, partition: request.partition, in: broker,
+                within: PendingRequests.defaultMilliseconds)
+            return .with { $0.records = records.map { Strata_V1_RecordPreview($0) } }
+        } catch let error as RequestError {
+            throw error.status
+        }
+    }
+}
+
+extension Strata_V1_NodeTraffic {
+    fileprivate init(_ traffic: NodeTraffic) {
+        self.init()
+        run = traffic.run
+        elapsedMs = traffic.elapsedMilliseconds
+        frontEnds = traffic.frontEnds.map { totals in
+            .with {
+                $0.name = totals.frontEnd
+                $0.counts = totals.counts
+                $0.unserved = totals.unserved
+                $0.connections = totals.connections
+                $0.receivedBytes = totals.receivedBytes
+                $0.sentBytes = totals.sentBytes
+            }
+        }
+    }
+}
+
+extension Strata_V1_RecordPreview {
+    fileprivate init(_ record: RecordPreview) {
+        func excerpt(_ part: RecordPreview.Excerpt) -> Strata_V1_Excerpt {
+            .with {
+                $0.head = Data(part.head)
+                $0.size = part.size
+            }
+        }
+        self.init()
+        offset = record.offset
+        timestampMs = record.timestamp
+        if let key = record.key { self.key = excerpt(key) }
+        if let value = record.value { self.value = excerpt(value) }
+        headers = record.headers.map { header in
+            .with {
+                $0.name = excerpt(header.name)
+                if let value = header.value { $0.value = excerpt(value) }
+            }
+        }
+        headerCount = record.headerCount
     }
 }
 

@@ -32,13 +32,14 @@ package struct GRPCOperations: Sendable {
         typealias Groups = Strata_V1_ConsumerGroups.Method
         keys = KeyOperations(metrics, of: .grpc)
         let commit = operation("CommitOffsets")
+        let status: OperationMetrics = operation("Status")
         var calls = [
             Broker.FetchMetadata.descriptor: operation("FetchMetadata"),
             Broker.InitProducer.descriptor: operation("InitProducer"),
             Groups.CommitOffsets.descriptor: commit, Groups.CommitMany.descriptor: commit,
             Groups.FetchOffsets.descriptor: operation("FetchOffsets"),
             Groups.LeaveGroup.descriptor: operation("LeaveGroup"),
-            Grpc_Health_V1_Health.Method.Check.descriptor: operation("Status"),
+            Grpc_Health_V1_Health.Method.Check.descriptor: status,
         ]
         // Occasional calls of operators and their tools.
         let administration = [
@@ -47,6 +48,9 @@ package struct GRPCOperations: Sendable {
         ]
         let admin = operation("Admin")
         for method in administration + Strata_V1_Admin.Method.descriptors { calls[method] = admin }
+        // An open console asks each member once a second, and must not see itself in its charts.
+        calls[Strata_V1_Admin.Method.DescribeNode.descriptor] = status
+        calls[Strata_V1_Admin.Method.PreviewRecords.descriptor] = status
         self.calls = calls
     }
 

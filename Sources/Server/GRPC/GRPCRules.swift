@@ -73,6 +73,7 @@ struct GRPCRules: Sendable {
         rules[Admin.CheckPlacement.descriptor] = GRPCRule(Admin.CheckPlacement.Input.self) { _ in .checkPlacement }
         rules[Admin.BalanceReplicas.descriptor] = GRPCRule(Admin.BalanceReplicas.Input.self) { _ in .balanceReplicas }
         rules[Admin.DescribeNode.descriptor] = GRPCRule(Admin.DescribeNode.Input.self) { _ in .describeNode }
+        rules[Admin.PreviewRecords.descriptor] = GRPCRule(Admin.PreviewRecords.Input.self) { .previewRecords($0.topic) }
         rules[Backup.CopyGroup.descriptor] = GRPCRule(Backup.CopyGroup.Input.self, .download) { _ in .copyGroup }
     }
 

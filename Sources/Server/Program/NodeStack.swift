@@ -126,7 +126,9 @@ struct NodeStack {
             services: [
                 PeerService(directory: gate.directory, inbox: inbox, connections: connections, logger: logger),
                 BrokerGRPCService(broker: gate, inbox: inbox, operations: operations),
-                AdminGRPCService(topics: gate, cluster: gate, node: { gate.details(of: configuration) }),
+                AdminGRPCService(
+                    topics: gate, cluster: gate, broker: gate, requests: requests,
+                    node: { gate.details(of: configuration) }),
                 GroupsGRPCService(groups: gate, operations: operations),
                 BackupGRPCService(backups: gate),
                 HealthGRPCService(node: gate, services: descriptors.services),

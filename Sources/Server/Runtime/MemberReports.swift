@@ -21,6 +21,7 @@ struct MemberAnswer: Sendable {
     var version: String
     /// The groups that run there.
     var replicas: [GroupID: ReplicaReport]
+    var traffic: NodeTraffic?
 
     /// Asks the others in `members` concurrently, and uses `own` for this node. Omits members that don't answer.
     static func collect(
@@ -37,7 +38,10 @@ struct MemberAnswer: Sendable {
     }
 
     /// Calls as a peer does: under TLS it shows this node's certificate, and accepts only that of the member.
-    private static func ask(_ member: Member, withVoters: Bool, _ directory: PeerDirectory) async throws -> Self {
+    static func call<Answer: Sendable>(
+        _ member: Member, _ directory: PeerDirectory, patience: Duration,
+        _ request: (any Strata_V1_Admin.ClientProtocol, CallOptions) async throws -> Answer
+    ) async throws -> Answer {
         let handshake = PeerHandshake(directory: directory, liveness: PeerNetwork.liveness)
         let deadline = ContinuousClock.now + patience
         let address = try await handshake.locate(ListenAddress(parsing: member.address), patience: patience)
@@ -49,15 +53,22 @@ struct MemberAnswer: Sendable {
         var options = CallOptions.defaults
         options.waitForReady = false
         options.timeout = max(deadline - .now, .milliseconds(1))
-        let answer = try await Strata_V1_Admin.Client(wrapping: client)
-            .describeNode(.with { $0.withVoters = withVoters }, options: options)
+        return try await request(Strata_V1_Admin.Client(wrapping: client), options)
+    }
+
+    private static func ask(_ member: Member, withVoters: Bool, _ directory: PeerDirectory) async throws -> Self {
+        let answer: Strata_V1_DescribeNodeResponse = try await call(member, directory, patience: patience) {
+            try await $0.describeNode(.with { $0.withVoters = withVoters }, options: $1)
+        }
         let replicas = answer.groups.map { group in
             let report = ReplicaReport(
                 committed: group.committed, last: group.last, voters: group.voters.map { NodeID($0) },
                 outgoing: group.outgoingVoters.map { NodeID($0) })
             return (GroupID(rawValue: group.group), report)
         }
-        return MemberAnswer(version: answer.version, replicas: Dictionary(replicas) { $1 })
+        return MemberAnswer(
+            version: answer.version, replicas: Dictionary(replicas) { $1 },
+            traffic: answer.hasTraffic ? NodeTraffic(answer.traffic) : nil)
     }
 
     /// Computes each member's lag against the highest commit index that any member reports for each group.
@@ -71,7 +82,7 @@ struct MemberAnswer: Sendable {
                 let committed = newest[group.key] ?? 0
                 return sum &+ (committed - min(committed, group.value.last))
             }
-            return MemberReport(version: answer.version, entriesBehind: behind)
+            return MemberReport(version: answer.version, entriesBehind: behind, traffic: answer.traffic)
         }
         for group in groups {
             for node in group.replicas where answers[node]?.replicas[group.id] == nil {
@@ -79,6 +90,17 @@ struct MemberAnswer: Sendable {
             }
         }
         return reports
+    }
+}
+
+extension NodeTraffic {
+    fileprivate init(_ traffic: Strata_V1_NodeTraffic) {
+        let frontEnds: [FrontEndTotals] = traffic.frontEnds.map {
+            FrontEndTotals(
+                frontEnd: $0.name, counts: $0.counts, unserved: $0.unserved, connections: $0.connections,
+                receivedBytes: $0.receivedBytes, sentBytes: $0.sentBytes)
+        }
+        self.init(run: traffic.run, elapsedMilliseconds: traffic.elapsedMs, frontEnds: frontEnds)
     }
 }
 

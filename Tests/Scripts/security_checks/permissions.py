@@ -31,6 +31,7 @@ def increments(key):
 
 def consumes(topic):
     return [RPC("LogBroker.Consume", topic=topic), RPC("LogBroker.ConsumeBatches", topic=topic),
+            RPC("Admin.PreviewRecords", topic=topic), Curl("GET", f"/console/records?topic={topic}"),
             Command("consume", "--topic", topic, "--from-beginning", "--exit-at-end")]
 
 

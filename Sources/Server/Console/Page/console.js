@@ -3,7 +3,8 @@
 const $ = selector => document.querySelector(selector);
 const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP'};
 const SAMPLES_MAX = 120, CHANGES_MAX = 50, ROWS_MAX = 200, SILENCE_MS_MAX = 6000, CALL_MS_MAX = 15000;
-const emptyState = () => ({samples: [], changes: [], keyChanges: [], lists: {}, problems: {}, prefix: '', pages: []});
+const emptyState = () =>
+  ({samples: [], totals: new Map(), changes: [], keyChanges: [], lists: {}, problems: {}, prefix: '', pages: []});
 let state = emptyState();
 
 // MARK: Elements
@@ -14,7 +15,7 @@ function element(name, attributes, ...children) {
     ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
   node.classList.add(...classes.filter(Boolean));
   for (const [key, value] of Object.entries(attributes)) node.setAttribute(key, value);
-  node.append(...children.flat(3).filter(child => child || child === 0).map(visible));
+  node.append(...children.flat(5).filter(child => child || child === 0).map(visible));
   return node;
 }
 const box = (name, ...children) => element(name, {}, ...children);
@@ -46,6 +47,11 @@ const visible = child => typeof child !== 'string' ? child
   : child.replace(/[\p{Cc}\p{Cf}]/gu, found => `\\u{${found.codePointAt(0).toString(16)}}`);
 const bytesOf = (entry, field) => field in entry
   ? box('code', entry[field]) : [badge('base64'), box('code', entry[field + 'Base64'])];
+const excerptOf = (entry, field, isCut) =>
+  field in entry || field + 'Base64' in entry ? [bytesOf(entry, field), isCut && '…'] : box('span.note', 'null');
+// A producer may give any number as a record's time.
+const moment = time => time >= 0 && time < 253402300800000
+  ? new Date(time).toISOString().replace('T', ' ').slice(0, -1) : String(time);
 
 const badge = (text, tone = '') => box(`span.badge.${tone}`, text);
 const banner = (tone, title, text) => box(`p.alert.${tone}`, box('strong', title, ': '), text);
@@ -115,8 +121,8 @@ function memberCard(member) {
       box('p.note', `${member.address} · ${member.role}`, name === state.live.node && ' · this node')),
     element('div.replicas', {'aria-hidden': true}, raftGroups().slice(0, ROWS_MAX).map(group =>
       element(`i.${role(group)}`, {title: `${group.group}: ${role(group)}, term ${group.term}`}))),
-    facts([['Leads', count(member.leads)], ['Entries behind', count(member.behind)],
-      ['Version', member.version ?? '–']]),
+    facts([['Leads', count(member.leads)], ['Requests/s', count(state.samples.at(-1)?.nodes.get(name))],
+      ['Entries behind', count(member.behind)], ['Version', member.version ?? '–']]),
     box('div.replicas', named.map(group => badge(`${group.group} · term ${group.term}`)),
       partitions > 0 && badge(`${partitions} partition${partitions > 1 ? 's' : ''}`)));
 }
@@ -126,21 +132,23 @@ function overviewView() {
   const tile = (name, value, note) => box('div.card', box('dt', name), box('dd', value), box('dd.note', note));
   const share = (items, test) => `${items.filter(test).length} of ${items.length}`;
   const total = field => count(last && sum(names, name => last[name][field]));
+  const missing = members().map(member => member.name).filter(name => last && !last.nodes.has(name));
+  const scope = missing.length ? `without ${missing.join(', ')}` : 'on all nodes';
   return [
     box('dl.tiles',
       tile('Members up', share(members(), member => member.state === 'up'), `as ${live.node} sees them`),
       tile('Raft groups', share(raftGroups(), group => group.leader), 'have a leader'),
-      tile('Requests a second', total('rate'), `${total('failed')} not served`),
-      tile('Free disk', size(live.freeBytes), `of ${size(live.diskBytes)}`)),
+      tile('Requests a second', total('rate'), `${scope} · ${total('failed')} not served`),
+      tile('Free disk', size(live.freeBytes), `of ${size(live.diskBytes)} on ${live.node}`)),
     card('Cluster map', 'A square is a replica of a Raft group. A filled square is the leader.',
       box('div.columns', members().map(memberCard))),
     box('div.columns', chart('Requests a second', 'rate', count), chart('Latency, p99', 'p99', duration)),
-    table('Front ends', `Clients of ${live.node} in the last second`,
+    table('Front ends', `The cluster in the last second, ${scope}`,
       ['Protocol', '#Requests/s', '#Not served/s', '#p50', '#p99', '#In/s', '#Out/s', '#Connections'],
-      live.traffic.map(({frontEnd, connections}) => {
+      names.map(frontEnd => {
         const now = last?.[frontEnd] ?? {};
         return [legend(frontEnd), count(now.rate), count(now.failed), duration(now.p50), duration(now.p99),
-          size(now.received), size(now.sent), count(connections)];
+          size(now.received), size(now.sent), count(now.connections)];
       }))];
 }
 
@@ -157,6 +165,33 @@ const membersView = () => [
       group.learners.join(', ') || '–']), 'None.'),
   table('Changes', 'Seen since this page opened', ['Time', 'Change'], state.changes, 'Nothing has changed.')];
 
+function recordsCard(topic) {
+  const {list, problem, partition} = state.records;
+  const title = `Newest records of ${topic.name}${partition ? `, partition ${partition}` : ''}`;
+  if (problem) return card(title, button('Try again', 'records', partition), banner('warning', 'No records', problem));
+  const headers = record => [record.headers.map(header =>
+    box('div.pair', excerptOf(header, 'key', header.isKeyCut), ':', excerptOf(header, 'value', header.isCut))),
+    record.headerCount > record.headers.length && `and ${count(record.headerCount - record.headers.length)} more`];
+  return [
+    list?.problems.map(one => banner('warning', `Partition ${one.partition} was not read`, one.reason)),
+    table(title,
+      [list?.skipped > 0 && `From the first ${list.partitions} partitions; choose another below. `,
+        partition && button('All partitions', 'records'), ' ', button('Read again', 'records', partition)],
+      ['Time (UTC)', '#Partition', '#Offset', 'Key', 'Value', 'Headers', '#Size'],
+      list?.records.map(record => [moment(record.time), record.partition, count(record.offset),
+        excerptOf(record, 'key', record.isKeyCut), excerptOf(record, 'value', record.isCut), headers(record),
+        size(record.bytes)]), list?.problems.length ? 'No record was read.' : 'There is no record.')];
+}
+
+const topicCards = topic => [
+  card(`Settings of ${topic.name}`, '', facts([['replicas', topic.replicas || 'on every member'],
+    ...topic.settings.map(({name, value, isDefault}) => [name, [value, isDefault && box('span.note', ' default')]])])),
+  recordsCard(topic),
+  table(`Partitions of ${topic.name}`, 'Choose one for its records. Terms and offsets are those of this node.',
+    ['Partition', 'Leader', 'Replicas', '#Term', '#Start', '#End'],
+    topic.details.map(partition => [button(partition.number, 'records', partition.number, 'link'), leaderOf(partition),
+      partition.replicas.join(', '), ...[partition.term, partition.start, partition.end].map(count)]))];
+
 function topicsView() {
   const list = state.lists.topics, chosen = list?.topics.find(topic => topic.name === state.topic);
   return [
@@ -165,9 +200,7 @@ function topicsView() {
       list?.topics.map(topic => [button(topic.name, 'topic', topic.name, 'link'),
         ...[topic.partitions, topic.held, topic.leaderless, topic.records].map(count), size(topic.bytes)]),
       'There is no topic that you may see.'),
-    chosen && table(`Partitions of ${chosen.name}`, '', ['Partition', 'Leader', 'Replicas', '#Term', '#Start', '#End'],
-      chosen.details?.map(partition => [partition.number, leaderOf(partition), partition.replicas.join(', '),
-        ...[partition.term, partition.start, partition.end].map(count)]))];
+    chosen?.details && topicCards(chosen)];
 }
 
 function groupsView() {
@@ -273,16 +306,28 @@ function quantile(share, counts, bounds) {
   return low + ((bounds[place] ?? low) - low) * (rank - below) / (counts[place] - below);
 }
 
-function addSample(before, live) {
-  const sample = {time: live.time}, seconds = (live.time - before.time) / 1000;
-  if (seconds <= 0) return;
-  live.traffic.forEach((now, place) => {
-    const old = before.traffic[place], counts = now.counts.map((total, bucket) => total - old.counts[bucket]);
-    const rate = field => (now[field] - old[field]) / seconds;
-    sample[now.frontEnd] = {
-      rate: counts.at(-1) / seconds, failed: rate('unserved'), received: rate('receivedBytes'), sent: rate('sentBytes'),
-      p50: quantile(.5, counts, live.boundsMilliseconds), p99: quantile(.99, counts, live.boundsMilliseconds)};
-  });
+// Adds up the nodes' rates. Each is taken on the node's own clock, between two totals of one run. So a node that is
+// down, has just restarted or was long silent is left out, and the sample says who is in it.
+function addSample(live) {
+  const bounds = live.boundsMilliseconds, sample = {time: live.time, nodes: new Map()}, parts = [];
+  for (const [name, now] of Object.entries(live.nodes)) {
+    const old = state.totals.get(name), elapsed = now.elapsedMilliseconds - old?.elapsedMilliseconds;
+    state.totals.set(name, now);
+    if (old?.run !== now.run || !(elapsed > 0 && elapsed < SILENCE_MS_MAX)) continue;
+    const own = now.frontEnds.map((totals, place) => ({...totals,
+      rate: read => (read(totals) - read(old.frontEnds[place])) * 1000 / elapsed}));
+    sample.nodes.set(name, sum(own, part => part.rate(totals => totals.counts.at(-1))));
+    parts.push(...own);
+  }
+  if (!parts.length) return;
+  for (const name of Object.keys(FRONT_ENDS)) {
+    const own = parts.filter(part => part.frontEnd === name), rate = read => sum(own, part => part.rate(read));
+    const counts = [...bounds.keys(), -1].map(bucket => rate(totals => totals.counts.at(bucket)));
+    sample[name] = {
+      rate: counts.at(-1), failed: rate(totals => totals.unserved), connections: sum(own, part => part.connections),
+      received: rate(totals => totals.receivedBytes), sent: rate(totals => totals.sentBytes),
+      p50: quantile(.5, counts, bounds), p99: quantile(.99, counts, bounds)};
+  }
   state.samples = [...state.samples, sample].slice(-SAMPLES_MAX);
 }
 
@@ -301,7 +346,7 @@ function noteChanges(before, now, time) {
 // EventSource can't send an authorization header, so fetch reads the stream.
 async function readEvents(session) {
   const stream = session.stream = new AbortController();
-  let timer = setTimeout(() => stream.abort(), CALL_MS_MAX), rest = '', before;
+  let timer = setTimeout(() => stream.abort(), CALL_MS_MAX), rest = '';
   const response = await call('/console/events', null, stream.signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let chunk; !(chunk = await reader.read()).done && session === state;) {
@@ -311,10 +356,9 @@ async function readEvents(session) {
     rest = events.pop();
     for (const event of events) {
       const live = JSON.parse(event.slice('data: '.length));
-      if (before) addSample(before, live);
+      addSample(live);
       if (state.cluster && live.cluster) noteChanges(state.cluster, live.cluster, live.time);
       Object.assign(state, {live, cluster: live.cluster ?? state.cluster, lost: null});
-      before = live;
     }
     // A fault in drawing must not look like a lost connection.
     if (!state.isPaused) queueMicrotask(draw);
@@ -362,6 +406,15 @@ async function refresh() {
     if (name === 'node' ? list : name === 'keys' && !isWatched) return;
     do await sleep(isWatched ? 1000 : 2000); while (state.turn === turn && (state.isPaused || document.hidden));
   }
+}
+
+// Records are read on request only: a listing costs reads of the disk, and rows that move can't be studied.
+async function listRecords(partition) {
+  const records = state.records = {partition, list: state.records?.partition === partition ? state.records.list : null};
+  draw();
+  await read(`/console/records?topic=${query(state.topic)}${partition && `&partition=${partition}`}`)
+    .then(list => records.list = list, error => records.problem = reason(error));
+  draw();
 }
 
 function listKeys(prefix, pages) {
@@ -456,7 +509,12 @@ const ACTIONS = {
   signOut: () => signOut(),
   close: () => document.querySelectorAll('dialog').forEach(dialog => dialog.close()),
   pause() { state.isPaused = !state.isPaused; draw(); },
-  topic(name) { state.topic = state.topic === name ? null : name; refresh(); },
+  topic(name) {
+    Object.assign(state, {topic: state.topic === name ? null : name, records: null});
+    if (state.topic) listRecords('');
+    refresh();
+  },
+  records: listRecords,
   page(next) { listKeys(state.prefix, next ? [next, ...state.pages] : state.pages.slice(1)); ACTIONS.skip(); },
   report: name => openReport(name).catch(error => show('#notice', banner('warning', 'No report', reason(error)))),
   theme() {

@@ -2,14 +2,17 @@
 package import Cluster
 package import Raft
 
-/// One member's version and lag.
+/// One member's version, lag and traffic.
 package struct MemberReport: Hashable, Sendable {
     package var version: String
     /// Committed entries that the member lacks, over all its groups; nil if one of them does not run there.
     package var entriesBehind: UInt64?
+    /// Nil for this node, and for a member whose version does not tell it.
+    package var traffic: NodeTraffic?
 
-    package init(version: String, entriesBehind: UInt64?) {
+    package init(version: String, entriesBehind: UInt64?, traffic: NodeTraffic? = nil) {
         self.version = version
+        self.traffic = traffic
         self.entriesBehind = entriesBehind
     }
 }

@@ -173,11 +173,32 @@ package struct ConnectionMetrics: Sendable {
 }
 
 /// The sums of one front end since the start.
-package struct FrontEndTotals: Encodable {
-    let frontEnd: String
+package struct FrontEndTotals: Encodable, Hashable, Sendable {
+    package let frontEnd: String
     /// Requests that took at most each of `Histogram.bounds`, then all requests.
-    let counts: [UInt64]
+    package let counts: [UInt64]
     package let unserved, connections, receivedBytes, sentBytes: UInt64
+
+    package init(
+        frontEnd: String, counts: [UInt64], unserved: UInt64, connections: UInt64, receivedBytes: UInt64,
+        sentBytes: UInt64
+    ) {
+        (self.frontEnd, self.counts, self.unserved) = (frontEnd, counts, unserved)
+        (self.connections, self.receivedBytes, self.sentBytes) = (connections, receivedBytes, sentBytes)
+    }
+}
+
+/// The sums of one node's front ends at one moment.
+package struct NodeTraffic: Encodable, Hashable, Sendable {
+    /// Random for each start of the node. Only the totals of one run may be subtracted from each other.
+    package let run: UInt32
+    /// Since the start, on the node's monotonic clock.
+    package let elapsedMilliseconds: UInt64
+    package let frontEnds: [FrontEndTotals]
+
+    package init(run: UInt32, elapsedMilliseconds: UInt64, frontEnds: [FrontEndTotals]) {
+        (self.run, self.elapsedMilliseconds, self.frontEnds) = (run, elapsedMilliseconds, frontEnds)
+    }
 }
 
 /// The request and connection metrics of all front ends.
@@ -190,6 +211,8 @@ package final class RequestMetrics: Sendable {
     /// Nil if tracing is off.
     package let tracer: TraceFile?
     private let operations = Mutex<[OperationMetrics]>([])
+    private let run: UInt32 = .random(in: .min ... .max)
+    private let begun: UInt64 = MonotonicClock.now()
 
     /// `logger` receives the reasons why requests failed.
     package init(logger: Logger? = nil, tracer: TraceFile? = nil) {
@@ -228,6 +251,11 @@ package final class RequestMetrics: Sendable {
                 connections: max(sockets.opened.value, closed) - closed, receivedBytes: sockets.receivedBytes.value,
                 sentBytes: sockets.sentBytes.value)
         }
+    }
+
+    /// The totals, with what a reader on another node needs to make rates of them.
+    package var traffic: NodeTraffic {
+        NodeTraffic(run: run, elapsedMilliseconds: (MonotonicClock.now() &- begun) / 1_000_000, frontEnds: totals)
     }
 
     package func write(to text: inout PrometheusText) {

@@ -20,7 +20,7 @@ package enum ServiceOperation: Sendable {
     /// No names means all topics that the caller may see.
     case describeTopics([String])
     case createTopic(String), deleteTopic(String), growTopic(String), changeTopic(String), trimTopic(String)
-    case initProducer, produce(String), consume(String)
+    case initProducer, produce(String), consume(String), previewRecords(String)
     case heartbeat(group: String, topics: [String]), leaveGroup(String)
     case commitOffsets(Offsets), commitMany([Offsets]), resetOffsets(Offsets)
     /// The group's offsets or members.
@@ -42,7 +42,7 @@ package enum ServiceOperation: Sendable {
 
     var effect: Effect {
         switch self {
-        case .describeGroup, .listGroups: .reads
+        case .describeGroup, .listGroups, .previewRecords: .reads
         case .describeTopics, .describeNode, .describeService: .showsOwnView
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .heartbeat, .leaveGroup, .commitOffsets, .commitMany, .resetOffsets, .deleteGroup, .placeReplicas,
@@ -58,7 +58,8 @@ package enum ServiceOperation: Sendable {
             .describeNode:
             true
         case .describeTopics, .createTopic, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets,
-            .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService:
+            .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService,
+            .previewRecords:
             false
         }
     }
@@ -77,7 +78,7 @@ package enum ServiceOperation: Sendable {
         case .balanceReplicas: ("replicas.balance", .cluster)
         case .copyGroup: ("backup.begin", .cluster)
         case .describeTopics, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets, .commitMany,
-            .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService:
+            .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords:
             nil
         }
     }
@@ -99,6 +100,10 @@ extension Caller {
         case .initProducer: try require(.write, some: .topic)
         case .produce(let name): try require(.write, topic: name)
         case .consume(let name): try require(.read, topic: name)
+        case .previewRecords(let name):
+            // A member asks for the user of its console, whose permission it has checked.
+            if case .node = identity, name != TopicRecord.consumerGroups { return }
+            try require(.read, topic: name)
         case .heartbeat(let group, let topics):
             try require(.read, .group(group))
             for name in topics { try require(.read, .topic(name)) }

@@ -18,6 +18,11 @@ package struct ServiceRequests: Sendable {
         try caller.admit(bytes: bytes, isUrgent: operation.isUrgent)
     }
 
+    /// Throws unless the operation may begin. For a front end that has counted the request itself.
+    package func permit(_ operation: ServiceOperation, from caller: Caller) async throws {
+        try await check(operation, caller)
+    }
+
     /// Throws unless the next operation of a stream may begin.
     package func admit(next operation: ServiceOperation, from caller: Caller) async throws {
         try await check(operation, caller)

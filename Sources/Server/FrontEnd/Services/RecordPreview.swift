@@ -1,0 +1,129 @@
+// The newest records of a partition, cut short for a person to look at. It reads backwards, one batch at a time, so
+// that the bounds drop old records and never the newest. A preview must stay small, whatever the records hold.
+package import Broker
+import Cluster
+import Records
+
+/// The beginning of one record.
+package struct RecordPreview: Hashable, Sendable {
+    /// The first bytes of a key, a value or a header's name.
+    package struct Excerpt: Hashable, Sendable {
+        package static let bytesMax: Int = 256
+
+        package let head: [UInt8]
+        /// Of the whole.
+        package let size: UInt64
+
+        package init(head: [UInt8], size: UInt64) { (self.head, self.size) = (head, size) }
+
+        /// Cuts text between characters: up to three continuation bytes (10xxxxxx) follow a first byte.
+        package init(_ whole: ArraySlice<UInt8>) {
+            var end: Int = whole.startIndex + min(whole.count, Self.bytesMax)
+            for _ in 0..<3 where end < whole.endIndex && whole[end] & 0xC0 == 0x80 { end -= 1 }
+            self.init(head: Array(whole[..<end]), size: UInt64(whole.count))
+        }
+
+        package var isCut: Bool { UInt64(head.count) < size }
+    }
+
+    /// The beginning of one header.
+    package struct Header: Hashable, Sendable {
+        package let name: Excerpt
+        package let value: Excerpt?
+
+        package init(name: Excerpt, value: Excerpt?) { (self.name, self.value) = (name, value) }
+    }
+
+    package static let recordsMax: Int = 20
+    package static let headersMax: Int = 8
+    /// No further batch is read after this many bytes of stored batches and of their keys and values.
+    package static let readBytesMax: Int = 4 * 1024 * 1024
+
+    package let offset: UInt64
+    /// Milliseconds since 1970.
+    package let timestamp: Int64
+    package let key: Excerpt?
+    package let value: Excerpt?
+    package let headers: [Header]
+    /// Of all its headers.
+    package let headerCount: UInt64
+
+    package init(
+        offset: UInt64, timestamp: Int64, key: Excerpt?, value: Excerpt?, headers: [Header], headerCount: UInt64
+    ) {
+        (self.offset, self.timestamp, self.key, self.value) = (offset, timestamp, key, value)
+        (self.headers, self.headerCount) = (headers, headerCount)
+    }
+
+    private init(_ record: Record) {
+        self.init(
+            offset: record.offset, timestamp: record.timestamp, key: record.key.map { Excerpt($0) },
+            value: record.value.map { Excerpt($0) },
+            headers: record.headers.prefix(Self.headersMax).map { header in
+                Header(name: Excerpt(ArraySlice(header.key.utf8)), value: header.value.map { Excerpt($0[...]) })
+            }, headerCount: UInt64(record.headers.count))
+    }
+
+    /// Reads this node's replica, newest record first. The caller has checked the permission.
+    /// - Parameter milliseconds: how long all reads together may take.
+    /// - Throws: `RequestError`.
+    package static func newest(
+        of topic: String, partition: UInt32, in broker: any BrokerService, within milliseconds: Int64
+    ) async throws -> [RecordPreview] {
+        let deadline: ContinuousClock.Instant = .now + .milliseconds(milliseconds)
+        let offsets: PartitionOffsets = try await PendingRequests.shared.run(.read, within: milliseconds) {
+            broker.offsets(topic: topic, partition: partition, from: .any, completion: $0)
+        }.get()
+        var found: [RecordPreview] = []
+        var end: UInt64 = offsets.highWatermark
+        var bytes: Int = 0
+        while end > offsets.logStartOffset, found.count < recordsMax, bytes < readBytesMax {
+            let left: Int64 = Int64((deadline - .now) / .milliseconds(1))
+            guard left > 0 else { throw RequestError.unavailable("the records were not read in time; try again") }
+            let last: UInt64 = end - 1
+            let result: Result<FetchedBatches, RequestError> = await PendingRequests.shared.run(.read, within: left) {
+                broker.fetch(
+                    topic: topic, partition: partition, offset: last, maxBytes: 1, waitMilliseconds: 0, from: .any,
+                    completion: $0)
+            }
+            // Retention has removed the older records meanwhile.
+            if case .failure(.invalid(.offsetOutOfRange, _)) = result { break }
+            let fetched: FetchedBatches = try result.get()
+            guard fetched.partitionID == offsets.partitionID else {
+                throw RequestError.unavailable("the topic was deleted and created again; try again")
+            }
+            let wanted: Range<UInt64> = offsets.logStartOffset..<end
+            let count: Int = recordsMax - found.count
+            let tail: Tail = try await besideEventLoops { try Tail(of: fetched.bytes, in: wanted, count: count) }
+            found += tail.records.reversed()
+            bytes += tail.bytes
+            end = min(last, tail.start)
+        }
+        return found
+    }
+
+    /// The last records of one batch.
+    private struct Tail {
+        var records: [RecordPreview] = []
+        var start: UInt64
+        var bytes: Int
+
+        init(of stored: [UInt8], in wanted: Range<UInt64>, count: Int) throws {
+            bytes = stored.count
+            start = wanted.lowerBound
+            do throws(RecordsError) {
+                guard let batch: RecordBatchView = try RecordBatchView.batches(in: stored).first else { return }
+                start = UInt64(clamping: batch.baseOffset)
+                guard !batch.isControl else { return }
+                var reader: RecordReader = try batch.reader()
+                while let record: Record = try reader.next() {
+                    bytes += (record.key?.count ?? 0) + (record.value?.count ?? 0)
+                    guard wanted.contains(record.offset), wanted.upperBound - record.offset <= count else { continue }
+                    records.append(RecordPreview(record))
+                }
+            } catch {
+                throw RequestError.storage("the batch with offset \(wanted.upperBound - 1) can't be read: \(error)")
+            }
+        }
+    }
+}
