@@ -48,6 +48,11 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
         try command("commits", "main", "HEAD", "--rounds", "12").check()
     }
 
+    @Test func aWholeNameChoosesOneMeasurement() throws {
+        #expect(try command("allocators", "--rows", "store").measurements().map(\.name) == ["store", "cold store"])
+        #expect(try command("allocators", "--rows", "=store").measurements().map(\.name) == ["store"])
+    }
+
     /// LoadGen must accept the command line of every child.
     @Test(arguments: ComparisonKind.allCases) func everyMeasurementIsACommandOfLoadGen(kind: ComparisonKind) throws {
         for side in kind.sides(executable: "LoadGen") {

@@ -16,7 +16,10 @@ package struct BlockOptions: ParsableArguments {
     @Flag(help: "Short measurements, and as few blocks as a verdict needs.")
     package var quick = false
 
-    @Option(help: "Only measurements whose name contains one of these words, separated by semicolons.")
+    @Option(
+        help:
+            "Only measurements whose name contains one of these words, separated by semicolons; =NAME is a whole name."
+    )
     package var rows: String?
 
     @Option(help: "Seed of the order, of keys and of places (default: random, printed).")
@@ -51,7 +54,7 @@ package struct BlockOptions: ParsableArguments {
     package func choose<Work>(among all: [Work], name: (Work) -> String) throws(LoadGenError) -> [Work] {
         guard let rows else { return all }
         let words = rows.split(separator: ";").map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
-        let chosen = all.filter { work in words.contains { name(work).contains($0) } }
+        let chosen = all.filter { work in words.contains { name(work).contains($0) || $0 == "=" + name(work) } }
         guard !chosen.isEmpty else {
             throw .usage(
                 "no measurement has a name with '\(rows)'; there are:\n  \(all.map(name).joined(separator: "\n  "))")

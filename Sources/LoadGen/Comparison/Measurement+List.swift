@@ -7,7 +7,9 @@ extension Measurement {
             let scenarios = ["ingest", "kv_write", "kv_read", failover]
             return [Measurement(name: "server,", work: .server(options: ["--headline-only"], scenarios: scenarios))]
         }
-        let found = disk + stores(isOrdered: kind != .engines) + servers
+        // Other kinds may run an older LoadGen, which does not know the option.
+        let shortened: [String] = kind == .transports ? ["--headline-only"] : []
+        let found = disk + stores(isOrdered: kind != .engines) + servers(shortened)
         return found.filter { !$0.depends.isDisjoint(with: kind.runtimeOptions) }
     }
 
@@ -62,13 +64,14 @@ extension Measurement {
         return found
     }
 
-    private static var servers: [Measurement] {
+    private static func servers(_ options: [String]) -> [Measurement] {
         [
             Measurement(
                 name: "server, 6 partitions,",
-                work: .server(options: ["--partitions=6"], scenarios: ["ingest", "kv_write", "kv_read"])),
+                work: .server(options: ["--partitions=6"] + options, scenarios: ["ingest", "kv_write", "kv_read"])),
             Measurement(
-                name: "server, 64 partitions,", work: .server(options: ["--partitions=64"], scenarios: ["ingest"])),
+                name: "server, 64 partitions,",
+                work: .server(options: ["--partitions=64"] + options, scenarios: ["ingest"])),
         ]
     }
 }
