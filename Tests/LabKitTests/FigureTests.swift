@@ -105,9 +105,9 @@ import Testing
     }
 
     @Test func runsOfBeforeHaveAPageToo() throws {
-        let published = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("Results/published/failover/kill.json")
-        let report = try JSONReport.decode(String(contentsOf: published, encoding: .utf8))
+        let stored = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+            .appendingPathComponent("Fixtures/failover-without-series.json")
+        let report = try JSONReport.decode(String(contentsOf: stored, encoding: .utf8))
         #expect(report.series == nil)
         let page = RunPage.render(report)
         checkMarkup(page)

@@ -1,0 +1,1 @@
+"""The parts of Scripts/performance: what is measured, how it is stored, and the text that is written from it."""

@@ -1,0 +1,41 @@
+"""The measurements behind Docs/Performance.md. Each is one command of LoadGen and one folder of Results/published."""
+import dataclasses
+import shlex
+
+
+@dataclasses.dataclass(frozen=True)
+class Measurement:
+    section: str
+    folder: str
+    command: str
+    # About how long it takes on two cores.
+    seconds: int
+
+    @property
+    def words(self) -> list[str]:
+        return shlex.split(self.command)
+
+
+# A comparison has the blocks that a verdict needs, unless it starts servers: those take ten seconds for each side.
+PLAN: tuple[Measurement, ...] = (
+    Measurement("headline", "headline", "suite main --trials 10", 80),
+    Measurement("restarts", "restarts", "failover --fault rolling-restart --trials 9", 30),
+    Measurement("backends", "backends",
+                "compare backends --quick --rows '=append, write + fdatasync;64 logs;QD32, direct'", 55),
+    Measurement("allocators", "allocators", "compare allocators --quick --rows =store", 45),
+    Measurement("engines", "engines", "compare engines --quick --rows =store", 20),
+    Measurement("transports", "transports", "compare transports --quick --blocks 4 --rows '6 partitions'", 120),
+    Measurement("tls", "tls", "compare security --quick --blocks 4", 170),
+    Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 3", 8),
+    Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 3", 22),
+    Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 3", 8),
+    Measurement("growth", "growth-partitions", "run produce --partitions 6 --duration 3", 10),
+    Measurement("growth", "growth-partitions-10x", "run produce --partitions 60 --duration 3", 12),
+    Measurement("peers-kv", "peers-kv", "peers kv --quick --blocks 6 --rows 'Redis by RESP;etcd by gRPC'", 180),
+    Measurement("peers-log", "peers-log",
+                "peers log --quick --blocks 6 --rows 'Redis Streams;three nodes, fsync'", 180),
+    Measurement("peers-storage", "peers-storage", "peers storage --quick --blocks 6 --rows 'storage large'", 180),
+    Measurement("peers-io", "peers-io",
+                "peers io --quick --blocks 6 --rows 'direct random read QD32;fdatasync, recycled, posix'", 45),
+)
+SECTIONS: list[str] = list(dict.fromkeys(each.section for each in PLAN))

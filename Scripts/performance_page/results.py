@@ -1,0 +1,104 @@
+"""Reads, judges and stores the results of LoadGen. A result that is not valid must never be stored or quoted."""
+import dataclasses
+import json
+import pathlib
+import shutil
+from typing import Any
+
+Document = dict[str, Any]
+
+# The file with the figures, and the page that LoadGen writes beside it.
+PAGES: dict[str, str] = {"run.json": "report.html", "result.json": "index.html", "peers.json": "peers.html"}
+# What the result itself may not know: the whole command, and the commit of programs that left their checkout.
+ORIGIN: str = "origin.json"
+# The share of the processors at which LoadGen's check no_steal voids a run. It applies to comparisons here too.
+STEAL_MAX: float = 0.1
+
+
+class ResultError(Exception):
+    """A result can't be used; the text says why."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Result:
+    file: pathlib.Path
+    document: Document
+    command: str
+    commit: str
+
+
+def read_json(file: pathlib.Path) -> Document:
+    try:
+        document: object = json.loads(file.read_text(encoding="utf-8"))
+    except (OSError, ValueError) as error:
+        raise ResultError(f"{file} can't be read: {error}") from error
+    if not isinstance(document, dict):
+        raise ResultError(f"{file} holds no JSON object")
+    return document
+
+
+def flaws(document: Document) -> list[str]:
+    """Why the figures must not be quoted; empty if they may."""
+    found: list[str] = []
+    if document.get("state") != "complete":
+        found.append(f"it is not complete ({document.get('failure') or document.get('state')})")
+    if document.get("environment", {}).get("build") != "release":
+        found.append("it is not of a release build")
+    if document.get("schema") == "strata.run/1":
+        if document.get("valid") is not True:
+            found += [f"{check['check']}: {check['detail']}" for check in document.get("checks", [])
+                      if check["voids_run"] and not check["passed"]] or ["LoadGen calls it invalid"]
+    elif document.get("schema") == "strata.compare/2":
+        found += document.get("failures", [])
+        if not document.get("is_interleaved") or not document.get("rows"):
+            found.append("it has no interleaved rows")
+        if document.get("steal", 0) > STEAL_MAX:
+            found.append(f"{document['steal']:.0%} of the processors went to other guests of the host")
+    else:
+        found.append("its schema is not known")
+    return found
+
+
+def valid_result(folder: pathlib.Path) -> tuple[pathlib.Path, Document]:
+    """The one result in or below a folder."""
+    files: list[pathlib.Path] = [file for name in PAGES for file in folder.rglob(name)]
+    if len(files) != 1:
+        raise ResultError(f"it has {len(files)} results instead of one")
+    document: Document = read_json(files[0])
+    if found := flaws(document):
+        raise ResultError("; ".join(found))
+    return files[0], document
+
+
+def load(folder: pathlib.Path) -> Result | None:
+    """A published result; None if there is none."""
+    if not folder.exists():
+        return None
+    try:
+        file, document = valid_result(folder)
+        origin: Document = read_json(folder / ORIGIN)
+    except ResultError as error:
+        raise ResultError(f"{folder} can't be quoted: {error}; remove it, or measure it again") from error
+    return Result(file, document, origin["command"], origin["commit"])
+
+
+def stage(output: pathlib.Path, folder: pathlib.Path, command: str, server_commit: str) -> None:
+    """Makes `folder` of what LoadGen wrote below `output`, if that is valid."""
+    file, document = valid_result(output)
+    environment: Document = document["environment"]
+    commit: str = server_commit
+    if environment["commit"] != "unknown":
+        commit = environment["commit"][:8] + ("+" if environment["dirty"] else "")
+    folder.mkdir(parents=True)
+    for each in (file, file.with_name(PAGES[file.name])):
+        if each.exists():
+            shutil.copyfile(each, folder / each.name)
+    (folder / ORIGIN).write_text(json.dumps({"command": command, "commit": commit}, indent=2) + "\n", encoding="utf-8")
+
+
+def publish(staged: pathlib.Path, published: pathlib.Path) -> None:
+    """Replaces the published folders by those in `staged`."""
+    published.mkdir(parents=True, exist_ok=True)
+    for folder in staged.iterdir():
+        shutil.rmtree(published / folder.name, ignore_errors=True)
+        shutil.move(folder, published / folder.name)
