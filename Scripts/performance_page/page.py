@@ -73,13 +73,15 @@ def machine(result: Result) -> str:
 
 
 def headline_table(run: Document) -> str:
-    put, get, ingest, writes = (scenario(run, name) for name in ("skiplist_put", "skiplist_get", "ingest", "kv_write"))
+    put, get, random_put, random_get, ingest, writes = (scenario(run, name) for name in (
+        "skiplist_put", "skiplist_get", "skiplist_put_random", "skiplist_get_random", "ingest", "kv_write"))
 
     def rate(row: Document) -> str:
         return number(row["operations_per_second"])
 
     return table("figure|result|load", [
-        ["skip list", f"{rate(put)} puts/s, {rate(get)} gets/s", put["title"]],
+        ["skip list", f"{rate(put)} puts/s, {rate(get)} gets/s",
+         f"{put['title']}; in random order {rate(random_put)} puts/s, {rate(random_get)} gets/s"],
         ["ingest", f"{rate(ingest)} records/s", ingest["title"].split(";")[0]],
         ["writes", f"{rate(writes)} writes/s, p99 {p99(writes)}", f"{writes['clients']} clients, {writes['title']}"],
         ["failover", gaps(run),
@@ -151,8 +153,15 @@ SECTIONS: dict[str, tuple[str, str, Callable[[list[Result]], list[str]]]] = {
         "run, so it shows only large effects. Each client waits for its answer, so at the same rate ten times the "
         "connections wait ten times as long. [`Scripts/growth`](Testing.md) checks the operator's commands.", growth),
     "peers-kv": ("Keys beside other systems", "The other system is the baseline, here and below.", comparison),
-    "peers-log": ("Topics beside other systems", "", comparison),
-    "peers-storage": ("The storage engine beside RocksDB", "", comparison),
+    "peers-log": (
+        "Topics beside other systems",
+        "In `append`, each of 64 clients has a connection; in `append on one connection` they share one. In `page "
+        "cache against fsync`, NATS answers from the page cache, as it does by default, while Strata syncs.",
+        comparison),
+    "peers-storage": (
+        "The storage engine beside RocksDB",
+        "The data of `storage random` fits in memory. That of `storage large` is ten times the engines' memory budget.",
+        comparison),
     "peers-io": ("The disk backends beside fio", "fio shows what the disk can do.", comparison),
 }
 
