@@ -32,7 +32,7 @@ import Testing
         #expect(written.result.counts == OperationCounts(ok: 76) && written.firstError == nil)
         #expect(written.result.operationsPerSecond == 380)
         #expect(written.result.response == nil)
-        #expect(written.result.service?.count == 76 && written.result.service?.maximum == 0.01)
+        #expect(written.result.service?.count == 80 && written.result.service?.maximum == 0.01)
         #expect(written.ledgers.reduce(0) { $0 + $1.written.count } == servers.keyCount)
         #expect(live.snapshot.counts.ok == 80)
 
@@ -45,15 +45,23 @@ import Testing
         #expect(verified.checked == UInt64(servers.keyCount) && verified.lost == 0 && verified.corrupt == 0)
     }
 
-    /// The answers at 50, 60, … 140 ms count. The slow first one belongs to the warm-up.
+    /// The answers at 50, 60, … 140 ms make the rate; the one at 150 is timed too. The first belongs to the warm-up.
     @Test func onlyOperationsThatEndInTheWindowCount() throws {
         let servers = try SimulatedServers(.init(answerTime: { $0.time + milliseconds($0.number == 1 ? 40 : 10) }))
         let outcome = try run(servers.closedLoop(clients: 1, warmupSeconds: 0.05, windowSeconds: 0.1))
         #expect(
             outcome.window == SimulatedServers.start + milliseconds(50)..<SimulatedServers.start + milliseconds(150))
         #expect(outcome.counts == OperationCounts(ok: 10))
-        #expect(outcome.service.count == 10 && outcome.service.maximum == milliseconds(10))
+        #expect(outcome.service.count == 11 && outcome.service.maximum == milliseconds(10))
         #expect(servers.elapsed == milliseconds(150))
+    }
+
+    /// The third request is sent at 20 ms, and answered long after the window of 100 ms.
+    @Test func aStallAcrossTheWindowsEndIsTimed() throws {
+        let servers = try SimulatedServers(.init(answerTime: { $0.time + milliseconds($0.number == 3 ? 527 : 10) }))
+        let outcome = try run(servers.closedLoop(clients: 1, windowSeconds: 0.1))
+        #expect(outcome.counts == OperationCounts(ok: 2))
+        #expect(outcome.service.count == 3 && outcome.service.maximum == milliseconds(527))
     }
 
     @Test func aLostWriteIsFound() throws {

@@ -29,6 +29,7 @@ private final class GroupBoard: Sendable {
         var service = LatencyHistogram()
         var counts = OperationCounts()
         var firstError: String?
+        var openCommits: Int = 0
     }
 
     private let state = Mutex(State())
@@ -52,15 +53,35 @@ private final class GroupBoard: Sendable {
         }
     }
 
+    /// Whether a commit still waits for its answer.
+    var isCommitting: Bool { state.withLock { $0.openCommits > 0 } }
+
+    /// Notes that a commit is sent, and returns the time; nil if the window is over.
+    func beginCommit(in window: Range<UInt64>) -> UInt64? {
+        state.withLock { state in
+            let now: UInt64 = MonotonicClock.now()
+            guard now < window.upperBound else { return nil }
+            state.openCommits += 1
+            return now
+        }
+    }
+
     func committed(_ error: ClientError?, from start: UInt64, in window: Range<UInt64>) {
         let now = MonotonicClock.now()
-        live.add(ok: error == nil ? 1 : 0, error: error == nil ? 0 : 1)
+        live.add(ok: error == nil ? 1 : 0)
         live.record(now - start)
+        if let error { failed(error, isCounted: now >= window.lowerBound) }
         state.withLock { state in
-            if let error, state.firstError == nil { state.firstError = error.description }
-            guard window.contains(now) else { return }
-            if error == nil { state.counts.ok += 1 } else { state.counts.error += 1 }
-            state.service.record(now - start)
+            state.openCommits -= 1
+            if state.service.record(from: start, to: now, in: window), error == nil { state.counts.ok += 1 }
+        }
+    }
+
+    func failed(_ error: ClientError, isCounted: Bool) {
+        live.add(error: 1)
+        state.withLock { state in
+            if state.firstError == nil { state.firstError = error.description }
+            if isCounted { state.counts.error += 1 }
         }
     }
 
@@ -74,6 +95,8 @@ private final class GroupBoard: Sendable {
 enum GroupScenario {
     /// The longest that the members may take to divide the partitions.
     static let settleSecondsMax = 60.0
+    /// How long the commits that are open at the window's end may still take.
+    private static let answerSecondsMax: Double = 10
 
     /// - Returns: the rows for the rebalance and the commits, and the first commit error.
     static func run(
@@ -124,6 +147,10 @@ enum GroupScenario {
                 board.show()
                 try? await Task.sleep(for: .milliseconds(50))
             }
+            let giveUp: UInt64 = MonotonicClock.now() + UInt64(answerSecondsMax * 1e9)
+            while board.isCommitting, MonotonicClock.now() < giveUp, !Interruption.isRequested {
+                try? await Task.sleep(for: .milliseconds(5))
+            }
             group.cancelAll()
             try await group.waitForAll()
         }
@@ -142,7 +169,7 @@ enum GroupScenario {
         var records = consumer.makeAsyncIterator()
         do throws(ClientError) {
             while MonotonicClock.now() < window.upperBound, try await records.next() != nil {
-                let sent = MonotonicClock.now()
+                guard let sent: UInt64 = board.beginCommit(in: window) else { return }
                 do throws(ClientError) {
                     try await consumer.commit()
                     board.committed(nil, from: sent, in: window)
@@ -151,7 +178,7 @@ enum GroupScenario {
                 }
             }
         } catch {
-            board.committed(error, from: MonotonicClock.now(), in: window)
+            board.failed(error, isCounted: window.contains(MonotonicClock.now()))
         }
     }
 

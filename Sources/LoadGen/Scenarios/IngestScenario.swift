@@ -86,9 +86,7 @@ private final class IngestPartition: Sendable {
                 state.ledger.acknowledge(batch: batch, baseOffset: receipt.baseOffset)
                 live.add(ok: recordsPerBatch)
                 live.record(now - sent)
-                guard window.contains(now) else { return }
-                state.counts.ok += recordsPerBatch
-                state.service.record(now - sent)
+                if state.service.record(from: sent, to: now, in: window) { state.counts.ok += recordsPerBatch }
             case .failure(let error) where error.code == .unknown || error.code == .closed:
                 state.ledger.markUnknown(batch: batch)
                 state.counts.unknown += recordsPerBatch

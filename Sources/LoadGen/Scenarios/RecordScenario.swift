@@ -79,11 +79,8 @@ package enum RecordScenario {
                 let now = MonotonicClock.now()
                 live.add(ok: 1)
                 live.record(now - begun)
-                if window.contains(now) {
-                    box.tally.withLock { tally in
-                        tally.counts.ok += 1
-                        tally.service.record(now - begun)
-                    }
+                box.tally.withLock { tally in
+                    if tally.service.record(from: begun, to: now, in: window) { tally.counts.ok += 1 }
                 }
                 begun = now
             } catch {

@@ -79,7 +79,7 @@ package struct ClosedLoopOutcome<Workload: ClosedLoopWorkload>: Sendable {
     package var workload: Workload
     /// `ok` counts completions inside the window; errors and unknowns count whenever they happened.
     package var counts = OperationCounts()
-    /// Of the operations that completed inside the window.
+    /// Of the operations that completed inside the window or after it.
     package var service = LatencyHistogram()
     /// The first error message.
     package var firstError: String?
@@ -263,10 +263,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         clients[slot].due = 0
         if due > 0 { outcome.done.append(Acknowledgement(due: due, completed: now)) }
         live.record(due > 0 ? now - min(due, now) : latency)
-        if now >= windowStart, now < windowEnd {
-            outcome.counts.ok += 1
-            outcome.service.record(latency)
-        }
+        if outcome.service.record(from: begun, to: now, in: windowStart..<windowEnd) { outcome.counts.ok += 1 }
         unshown.ok += 1
     }
 
