@@ -58,6 +58,12 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Option(help: "Memtables in memory, the one being filled included.")
     var maxWriteBufferNumber = 3
 
+    @Option(help: "Bytes at which a compaction begins the next table.", typed: TypedOption.bytes)
+    var targetFileSizeBase: Int = 64 << 20
+
+    @Option(help: "Bytes of the first level below level 0.", typed: TypedOption.bytes)
+    var maxBytesForLevelBase: Int = 256 << 20
+
     @Flag(help: "Keep a hash index beside each memtable.")
     var memtableHashIndex = false
 
@@ -162,6 +168,8 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
         try Self.check("block-size", blockSize, 512...1 << 20)
         try Self.check("write-buffer-size", writeBufferSize, 1 << 20...4 << 30)
         try Self.check("max-write-buffer-number", maxWriteBufferNumber, 2...64)
+        try Self.check("target-file-size-base", targetFileSizeBase, 1 << 20...1 << 30)
+        try Self.check("max-bytes-for-level-base", maxBytesForLevelBase, 1 << 20...64 << 30)
         if let cacheSize { try Self.check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax) }
         if let memoryBudget {
             try Self.check(
@@ -186,6 +194,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
             verbs: verbs, keys: num, reads: reads ?? num, writes: writes ?? num, keyBytes: keySize,
             valueBytes: valueSize, batch: batchSize, threads: threads, seekNexts: seekNexts, bloomBits: bloomBits,
             blockBytes: blockSize, memtableBytes: writeBufferSize, memtables: maxWriteBufferNumber,
+            tableBytes: targetFileSizeBase, levelBaseBytes: maxBytesForLevelBase,
             hasMemtableIndex: memtableHashIndex, cacheBytes: cacheSize, budgetBytes: memoryBudget, seconds: duration,
             rate: rate, compression: compression, io: io,
             allocator: allocator, engine: engine, seed: seed,
@@ -221,6 +230,8 @@ package struct StoragePlan: Sendable {
     var blockBytes: Int
     var memtableBytes: Int
     var memtables: Int
+    var tableBytes: Int
+    var levelBaseBytes: Int
     var hasMemtableIndex: Bool
     /// Nil: the engine's default.
     var cacheBytes: Int?

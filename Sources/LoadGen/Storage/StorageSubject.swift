@@ -72,6 +72,8 @@ final class StorageSubject: Sendable {
         var options = LSMOptions()
         options.memtableBytes = plan.memtableBytes
         options.sealedMemtablesMax = plan.memtables - 1
+        options.tableBytes = UInt64(plan.tableBytes)
+        options.levelBaseBytes = UInt64(plan.levelBaseBytes)
         options.memtableHashIndex = plan.hasMemtableIndex
         // The engine has one budget; db_bench counts memtables and cache apart.
         if let budget = plan.budgetBytes { options.memoryBudgetBytes = budget }
