@@ -274,7 +274,7 @@ let package = Package(
             [
                 "Base", "IOBackend", "LabKit", "Memory", "Records", "Storage", "StrataClient", "StrataProtocol",
                 "UserInput", arguments, embeddedNIO,
-            ] + grpc + nio + tls),
+            ] + grpc + nio + http2 + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",
             ["Base", "LabKit", "LoadCore", "StrataClient", "UserInput", arguments, http1] + nio + httpClient + tls
@@ -398,8 +398,8 @@ let package = Package(
             "LoadGenTests",
             [
                 "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
-                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "TestSupport", "UserInput",
-                arguments,
+                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "StrataProtocol",
+                "TestSupport", "UserInput", arguments,
             ] + grpc),
         tests(
             "InterfaceTests",

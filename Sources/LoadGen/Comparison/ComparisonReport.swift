@@ -31,6 +31,8 @@ package struct ComparisonRow: Codable, Hashable, Sendable {
     var pValue: Double?
     package var verdict: Verdict
     var samples: Samples
+    /// The sides whose rate was limited by the load generator; nil if there is none.
+    var generatorLimited: [String]?
 
     package mutating func accept(_ judged: PairedComparison) {
         ratio = judged.ratio.value

@@ -13,6 +13,8 @@ package enum Quantity: String, Codable, Sendable {
     case memory = "MiB"
     /// Processor time of a whole measurement.
     case processor = "CPU s"
+    /// Processor time of one operation.
+    case cost = "CPU µs/op"
     /// Sent to storage for each byte that was put.
     case written = "B/B"
 

@@ -2,7 +2,7 @@
 // batch is different and computed from its number; what was acknowledged goes into a ledger per partition.
 import Base
 import LabKit
-import LoadCore
+package import LoadCore
 import StrataClient
 import Synchronization
 
@@ -109,7 +109,7 @@ struct IngestOutcome: Sendable {
     var firstError: String?
 }
 
-enum IngestScenario {
+package enum IngestScenario {
     private static let leadersSeconds = 20.0
 
     static func run(_ plan: IngestPlan, live: LiveCounters) async throws -> IngestOutcome {
@@ -128,6 +128,19 @@ enum IngestScenario {
     ) async throws {
         try await client.createTopic(topic, partitions: partitions, replicationFactor: replicas, settings: settings)
         try await waitForLeaders(topic, partitions: partitions, client)
+    }
+
+    /// Creates a topic of one partition and returns its leader, once that has stored a record.
+    package static func createLog(_ topic: String, endpoints: [SocketAddress]) throws(LoadGenError) -> SocketAddress {
+        let leader: String? = try Blocking.run {
+            try await withStrataClient(endpoints.map(\.description)) { (client: StrataClient) -> String? in
+                try await createTopic(topic, partitions: 1, client)
+                _ = try await client.produce(topic: topic, partition: 0, records: [OutgoingRecord(value: "first")])
+                return try await client.topics([topic]).first?.partitions.first?.leader
+            }
+        }
+        guard let leader else { throw .cluster("\(topic) has lost its leader") }
+        return try SocketAddress(parsing: leader)
     }
 
     /// Waits until every partition has a leader.

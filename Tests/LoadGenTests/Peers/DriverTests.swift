@@ -1,87 +1,143 @@
-// The gRPC drivers without a server: etcd's messages against bytes of etcd 3.4, and the loop of calls against a store
-// in memory, whose clock moves only when it is called.
+// The drivers without a server: the pipelined loop in simulated time, and the protocols against bytes.
 import Foundation
 import LabKit
+import StrataProtocol
 import SuiteTraits
 import SwiftProtobuf
-import Synchronization
-import TestSupport
 import Testing
 
 @testable import LabComparison
 @testable import LabScenarios
 @testable import LoadCore
 
-/// Each call takes an eighth of a second.
-private final class TimedStore: Sendable {
-    private let clock = ManualClock()
-    private let values = Mutex<[Data: Data]>([:])
+private func frame(_ type: UInt8, flags: UInt8 = 0, on stream: UInt8, _ payload: [UInt8]) -> [UInt8] {
+    [0, UInt8(payload.count >> 8), UInt8(payload.count & 255), type, flags, 0, 0, 0, stream] + payload
+}
 
-    /// Runs one client: half a second of warm-up, then a window of one second.
-    /// - Parameter change: turns the correct answer into the one that is sent.
-    func run<Workload: ClosedLoopWorkload>(
-        _ workload: Workload, change: @escaping @Sendable (KeyAnswer) throws -> KeyAnswer = { $0 }
-    ) async throws -> ClosedLoopOutcome<Workload> {
-        let plan = ClosedLoopPlan(
-            endpoints: [], clients: 0..<1, warmupSeconds: 0.5, windowSeconds: 1, giveUpSeconds: 600)
-        let loop = CallLoop(plan, workload, clock: clock)
-        return try await loop.run { try change(self.answer($0)) }
+private func message(_ value: some Message, on stream: UInt8) throws -> [UInt8] {
+    let bytes: [UInt8] = try value.serializedBytes()
+    return frame(0, on: stream, [0, 0, 0, 0, UInt8(bytes.count)] + bytes)
+}
+
+private func trailers(status: String, on stream: UInt8) -> [UInt8] {
+    frame(1, flags: 5, on: stream, [0, 11] + Array("grpc-status".utf8) + [UInt8(status.count)] + Array(status.utf8))
+}
+
+private struct Frame {
+    var type: UInt8
+    var flags: UInt8
+    var payload: [UInt8]
+}
+
+extension Pipeline {
+    fileprivate mutating func send(_ text: String, of client: Int) throws {
+        try Array(text.utf8).withUnsafeBytes { try send($0, of: client) }
     }
 
-    private func answer(_ request: KeyRequest) -> KeyAnswer {
-        clock.advance(by: .milliseconds(125))
-        switch request {
-        case .put(let key, let value):
-            values.withLock { $0[key] = value }
-            return .stored
-        case .get(let key):
-            return values.withLock { $0[key] }.map(KeyAnswer.found) ?? .missing
+    /// Hands the bytes over one by one, and returns the answers as `client:payload`.
+    fileprivate mutating func answers(to bytes: [UInt8]) throws -> [String] {
+        var (answers, unread) = ([String](), [UInt8]())
+        for byte in bytes {
+            unread.append(byte)
+            let count = try unread.withUnsafeBytes {
+                try receive($0) { answers.append("\($0):" + String(decoding: $1.payload, as: UTF8.self)) }
+            }
+            unread.removeFirst(count)
         }
+        return answers
+    }
+
+    fileprivate mutating func frames() throws -> [Frame] {
+        var bytes: [UInt8] = []
+        try drain(into: &bytes)
+        if bytes.starts(with: "PRI".utf8) { bytes.removeFirst(24) }
+        var frames: [Frame] = []
+        while !bytes.isEmpty {
+            let end = 9 + Int(bytes[1]) * 256 + Int(bytes[2])
+            frames.append(Frame(type: bytes[3], flags: bytes[4], payload: Array(bytes[9..<end])))
+            bytes.removeFirst(end)
+        }
+        return frames
     }
 }
 
-@Suite(.exclusive) struct DriverTests {
-    private let codec = KeyValueCodec(seed: 3, valueBytes: 64)
-    private let store = TimedStore()
-    private var writer: KeyValueWriter { KeyValueWriter(codec: codec, keys: 0..<4, clients: 0..<1, seed: 1) }
+@Suite(.shared) struct DriverTests {
+    private let get = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"
 
-    @Test func onlyCallsThatEndInTheWindowCount() async throws {
-        let outcome = try await store.run(writer)
-        #expect(outcome.firstError == nil)
-        #expect(outcome.counts.ok == 8)
-        #expect(outcome.service.count == 8)
-        #expect(outcome.service.maximum == 125_000_000)
+    private func run(_ servers: SimulatedServers) throws -> ClosedLoopOutcome<KeyValueWriter> {
+        let writer = KeyValueWriter(codec: KeyValueCodec(seed: 3, valueBytes: 64), keys: 0..<4, clients: 0..<1, seed: 1)
+        let plan = servers.closedLoop(clients: 1, warmupSeconds: 0.015, windowSeconds: 0.1)
+        return try AppendDriver(topic: nil, sharesConnection: true).run(plan, writer)
     }
 
-    @Test func everyReadIsChecked() async throws {
-        let ledger = try await store.run(writer).workload.ledger
-        let reader = KeyValueReader(codec: codec, ledger: ledger, clients: 0..<1, seed: 1)
-        let honest = try await store.run(reader).workload.findings
-        #expect(honest.checked == 12 && honest.examples.isEmpty)
-        let forgetful = try await store.run(reader) { _ in .missing }
-        #expect(forgetful.workload.findings.lost == 12)
-        let wrong = try await store.run(reader) { _ in .found(Data([1])) }
-        #expect(wrong.workload.findings.corrupt == 12)
+    /// The first answer belongs to the warm-up, two come in the window, and the fourth long after it.
+    @Test func aStallAcrossTheWindowsEndIsTimed() throws {
+        let outcome = try run(
+            SimulatedServers(.init(answerTime: { $0.time + milliseconds($0.number == 4 ? 527 : 10) })))
+        #expect(outcome.firstError == nil && outcome.counts == OperationCounts(ok: 2))
+        #expect(outcome.service.count == 3 && outcome.service.maximum == milliseconds(527))
     }
 
-    @Test func theFirstFailureEndsTheLoop() async throws {
-        let outcome = try await store.run(writer) { _ in throw LoadGenError.cluster("full") }
-        #expect(outcome.firstError == "full" && outcome.counts.unknown == 1)
+    @Test func theFirstFailureEndsTheLoop() throws {
+        let refused = try run(SimulatedServers { _ in .text("-ERR full\r\n") })
+        #expect(refused.firstError == "ERR full" && refused.counts == OperationCounts(unknown: 1))
+        #expect(try run(SimulatedServers { _ in .silence }).firstError == "no answer within 10 s")
+        #expect(try run(SimulatedServers { _ in .hangUp }).firstError == "the connection to 127.0.0.1:1 failed")
     }
 
-    /// Warm-up, window and the time to give up take 1, 2 and 4 s.
-    @Test(arguments: [6999, 7000]) func aCallWithoutAnAnswerIsGivenUp(milliseconds: Int) async throws {
-        let plan = ClosedLoopPlan(endpoints: [], clients: 0..<1, warmupSeconds: 1, windowSeconds: 2, giveUpSeconds: 4)
-        let clock = ManualClock()
-        let outcome = try await CallLoop(plan, writer, clock: clock).run { _ in
-            while clock.wakeUps.isEmpty { try await Task.sleep(for: .milliseconds(1)) }
-            #expect(clock.wakeUps == [.seconds(7)])
-            clock.advance(to: .milliseconds(milliseconds))
-            // If the loop's timer has fired, it cancels this sleep.
-            if clock.wakeUps.isEmpty { try await Task.sleep(for: .seconds(100)) }
-            return .stored
+    @Test func repliesInOrderReachTheirClients() throws {
+        var pipeline = OrderedPipeline()
+        for client in [7, 2] { try pipeline.send("PUB", of: client) }
+        #expect(try pipeline.answers(to: Array("PING\r\nMSG i 1 1\r\na\r\n$1\r\nb\r\n".utf8)) == ["7:a", "2:b"])
+        #expect(throws: LoadGenError.cluster("the server answered twice")) {
+            try pipeline.answers(to: Array("+OK\r\n".utf8))
         }
-        #expect(outcome.firstError == (milliseconds < 7000 ? nil : "no answer within 4 s"))
+    }
+
+    @Test func callsEndInAnyOrderAndOnlyWithTheirStatus() throws {
+        var calls = KeyCalls(.etcd)
+        for client in [5, 6] { try calls.send(get, of: client) }
+        let sent = try calls.frames().filter { $0.type == 0 }
+        #expect(sent.count == 2 && sent.allSatisfy { $0.flags == 1 && $0.payload == [0, 0, 0, 0, 3, 0x0A, 1, 0x6B] })
+        let found = EtcdRangeResponse(entries: [EtcdEntry(value: Data("v".utf8))])
+        #expect(try calls.answers(to: message(found, on: 3) + message(found, on: 1)).isEmpty)
+        #expect(try calls.answers(to: trailers(status: "0", on: 3)) == ["6:v"])
+        #expect(throws: LoadGenError.cluster("gRPC status 14: no message")) {
+            try calls.answers(to: trailers(status: "14", on: 1))
+        }
+    }
+
+    @Test func theServersWindowIsKeptAndItsPingAnswered() throws {
+        var calls = KeyCalls(.strata)
+        _ = try calls.frames()
+        _ = try calls.answers(to: frame(4, on: 0, [0, 4, 0, 0, 0, 6]) + frame(6, on: 0, [1, 2, 3, 4, 5, 6, 7, 8]))
+        try calls.send(get, of: 0)
+        let first = try calls.frames()
+        #expect(first.map(\.type) == [4, 6, 1, 0] && first.map(\.flags) == [1, 1, 4, 0])
+        #expect(first.last?.payload.count == 6)
+        _ = try calls.answers(to: frame(8, on: 1, [0, 0, 0, 9]))
+        #expect(try calls.frames().map { [$0.flags] + $0.payload } == [[1, 1, 0x6B]])
+    }
+
+    @Test(arguments: [
+        frame(3, on: 1, [0, 0, 0, 7]), frame(7, on: 0, []), frame(0, flags: 8, on: 1, [9]), frame(1, on: 1, []),
+        trailers(status: "0", on: 1), Array("HTTP/1.1 400".utf8),
+    ]) func whatIsNoAnswerFails(bytes: [UInt8]) throws {
+        var calls = KeyCalls(.etcd)
+        try calls.send(get, of: 0)
+        #expect(throws: LoadGenError.self) { try calls.answers(to: bytes) }
+    }
+
+    @Test func recordsThatAreDueTogetherShareARequest() throws {
+        var pipeline = ProducePipeline(topic: "events")
+        for client in [3, 4] { try pipeline.send("r\(client)", of: client) }
+        let sent = try #require(try pipeline.frames().last)
+        let request = try Strata_V1_ProduceRequest(serializedBytes: Array(sent.payload.dropFirst(5)))
+        #expect(sent.flags == 0 && request.records.map(\.value) == [Data("r3".utf8), Data("r4".utf8)])
+        var response = Strata_V1_ProduceResponse()
+        (response.requestID, response.recordCount) = (request.requestID, 2)
+        #expect(try pipeline.answers(to: message(response, on: 1)) == ["3:", "4:"])
+        #expect(throws: LoadGenError.self) { try pipeline.answers(to: message(response, on: 1)) }
     }
 
     @Test func messagesOfEtcd() throws {
@@ -98,7 +154,7 @@ private final class TimedStore: Sendable {
 
     @Test func pairsNameTheirProtocol() {
         let load = PeerLoad(warmupSeconds: 0, windowSeconds: 1)
-        let works = ServerPair.keyValue.map { $0.work(load, isDurable: true, program: "", server: "") }
+        let works = ServerPair.keyValue.map { $0.work(load, program: "", server: "") }
         #expect(
             works.map { [$0.name] + $0.sides } == [
                 ["kv Redis by RESP, one node, fsync", "Redis", "Strata RESP"],

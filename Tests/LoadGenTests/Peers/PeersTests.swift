@@ -140,11 +140,15 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         return load
     }
 
+    private func target(_ servers: SimulatedServers) -> PeerLoad.Servers {
+        PeerLoad.Servers(address: servers.endpoints[0], processes: [])
+    }
+
     /// Each of 64 clients gets an answer every 10 ms: 13 in the window.
     @Test func figuresOfAKeyValueServer() throws {
         let servers = try SimulatedServers()
-        let figures = try load(servers).keyValue(servers.endpoints[0], by: RESPDriver(), seed: 5)
-        #expect(figures == [6656, 10, 6656, 10])
+        let figures = try load(servers).keyValue(target(servers), by: RESPDriver(), seed: 5)
+        #expect(figures.flatMap { [$0.rate, $0.p99Milliseconds] } == [6656, 10, 6656, 10])
     }
 
     /// Ends as the closed loop does after an UNKNOWN reply or a broken connection: with a count, but no message.
@@ -163,24 +167,24 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     @Test func unknownOutcomesFail() throws {
         let server = try SimulatedServers()
         #expect(throws: LoadGenError.failed("an operation ended with an UNKNOWN reply or a broken connection")) {
-            try load(server).keyValue(server.endpoints[0], by: UnknownOutcomeDriver(), seed: 5)
+            try load(server).keyValue(target(server), by: UnknownOutcomeDriver(), seed: 5)
         }
     }
 
     @Test func aLoadWithoutAcknowledgedWritesFails() throws {
         let server = try SimulatedServers()
         #expect(throws: LoadGenError.failed("too few writes were acknowledged to measure reads")) {
-            try load(server).keyValue(server.endpoints[0], by: UnknownOutcomeDriver(count: 0), seed: 5)
+            try load(server).keyValue(target(server), by: UnknownOutcomeDriver(count: 0), seed: 5)
         }
     }
 
     /// A server that answers wrongly must not get a result, however fast it is.
     @Test func lostWritesAndErrorsFail() throws {
         let liar = try SimulatedServers { $0.command == "SET" ? .lose : .honest }
-        #expect(throws: LoadGenError.self) { try load(liar).keyValue(liar.endpoints[0], by: RESPDriver(), seed: 5) }
+        #expect(throws: LoadGenError.self) { try load(liar).keyValue(target(liar), by: RESPDriver(), seed: 5) }
         let refuser = try SimulatedServers { _ in .text("-ERR full\r\n") }
         #expect(throws: LoadGenError.failed("ERR full")) {
-            try load(refuser).append(refuser.endpoints[0]) { _ in .redisAppend("events", record: [1, 2]) }
+            try load(refuser).append(target(refuser)) { _ in .redisAppend("events", record: [1, 2]) }
         }
     }
 }
@@ -189,7 +193,7 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     @Test func whatCannotWorkIsRefused() throws {
         for line in [
             ["kv", "--blocks", "1"], ["storage", "--num", "10"], ["storage", "--db-bench", "/none"],
-            ["io", "--seconds", "0"], ["kv", "--loadgen", "/none"],
+            ["io", "--seconds", "0"], ["storage", "--memory-budget", "1000"], ["kv", "--loadgen", "/none"],
         ] {
             let command = try PeersCommand.parse(line)
             #expect(throws: LoadGenError.self, "\(line)") { try command.check() }
@@ -205,7 +209,12 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
             let command = try #require(
                 try LoadGenCommand.parseSubcommand(StorageCommand.normalise(line)) as? StorageCommand)
             let plan = try command.plan()
-            #expect(plan.writes == (group.isSynced ? 10 : 1000 * group.times), "\(group.name)")
+            if group.isLarge {
+                let budget = plan.memtables * plan.memtableBytes + (plan.cacheBytes ?? 0)
+                #expect(budget == size.budgetBytes && plan.writes == 10 * budget / (plan.keyBytes + plan.valueBytes))
+            } else {
+                #expect(plan.writes == (group.isSynced ? 10 : 1000 * group.times), "\(group.name)")
+            }
             #expect(Set(group.counted).isSubset(of: group.verbs))
         }
         for pair in DiskPair.all {
@@ -217,6 +226,40 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     @Test func figuresOfOtherPrograms() {
         let fio = "note\n{\"jobs\":[{\"read\":{\"iops\":2.5,\"x\":1},\"write\":{\"iops\":10}}]}\n"
         #expect(DiskPair.rate(fio: fio) == 12.5 && DiskPair.rate(fio: "fio: no space") == nil)
-        #expect(StorageGroup.longest(in: "Min: 4  Median: 4.0000  Max: 19154\n") == 19.154)
+        let stalls = "fillseq : 1\nMax: 7\noverwrite : 1\nMin: 4  Median: 4.0000  Max: 19154\nP99.9: 3 P99.99: 500\n"
+        #expect(StorageGroup.milliseconds("Max", in: stalls) == 19.154)
+        #expect(StorageGroup.milliseconds("P99.99", in: stalls) == 0.5)
+    }
+
+    @Test func ratesOfOtherGenerators() {
+        let h2load = "finished in 1.10s, 8123.50 req/s, 1MB/s\nrequests: 9 succeeded, 0 failed\ntraffic: 1MB "
+        #expect(GeneratorCheck.rate(in: h2load + "(900) data") == 8123.5)
+        #expect(GeneratorCheck.rate(in: h2load + "(0) data") == nil)
+        #expect(GeneratorCheck.rate(in: "\"test\",\"rps\"\n\"SET\",\"41000.25\",\"1.2\"\n") == 41000.25)
+        #expect(GeneratorCheck.rate(in: "Requests/sec:   2592.10\n") == 2592.1)
+        #expect(GeneratorCheck.rate(in: "Non-2xx or 3xx responses: 4\nRequests/sec:   2592.10\n") == nil)
+    }
+
+    private func row(_ name: String, _ quantity: Quantity, _ peer: Double, _ strata: Double) -> ComparisonRow {
+        ComparisonRow(
+            row: name, quantity: quantity, baselineSide: "peer", otherSide: "Strata", baseline: peer, other: strata,
+            ratio: strata / peer, verdict: .none, samples: .init())
+    }
+
+    @Test func aGeneratorThatIsTooSlowFailsTheCheck() throws {
+        try GeneratorCheck.judge([row("get", .rate, 100, 86), row("put", .rate, 100, 130)])
+        #expect(throws: LoadGenError.self) { try GeneratorCheck.judge([row("get", .rate, 100, 84)]) }
+    }
+
+    /// For the peer the generator needs half a processor, for Strata 95 % of one.
+    @Test func aRowSaysWhenTheGeneratorWasTheLimit() {
+        var rows = [
+            row("get", .rate, 50_000, 95_000), row("get server CPU", .cost, 20, 5),
+            row("get generator CPU", .cost, 10, 10),
+        ]
+        #expect(ServerPair.markGeneratorLimits(in: &rows, threads: 2, processors: 4).isEmpty)
+        #expect(ServerPair.markGeneratorLimits(in: &rows, threads: 1, processors: 2).count == 1)
+        #expect(rows.map(\.generatorLimited) == [["Strata"], nil, nil])
+        #expect(LoadFigures.isGeneratorLimit(.init(servers: 0.4, generator: 0.55), threads: 1, processors: 1))
     }
 }

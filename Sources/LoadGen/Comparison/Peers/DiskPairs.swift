@@ -15,7 +15,7 @@ struct DiskPair: Sendable {
     private static var reads: [DiskPair] {
         [false, true].flatMap { isDirect in
             let cache = isDirect ? "direct" : "buffered"
-            let fio = ["--rw=randread", "--norandommap", "--direct=\(isDirect ? 1 : 0)"]
+            let fio = ["--rw=randread", "--norandommap", "--fadvise_hint=0", "--direct=\(isDirect ? 1 : 0)"]
             let strata = ["randread"] + (isDirect ? ["--direct"] : [])
             return [
                 DiskPair(

@@ -2,6 +2,7 @@
 // histogram. Every value that is read is checked; an error, an unknown outcome or a wrong value fails the measurement.
 import Base
 import Foundation
+import Glibc
 import LabKit
 import LabScenarios
 import LoadCore
@@ -9,6 +10,8 @@ import LoadCore
 struct PeerLoad: Sendable {
     var warmupSeconds: Double
     var windowSeconds: Double
+    /// The number of keys that writes are spread over; at least `clients`.
+    var keys: Int = Int(KeyValueScenario.keys)
     /// The clock and the sockets of the closed loops.
     var host: any LoopHost = SystemHost()
 
@@ -16,84 +19,108 @@ struct PeerLoad: Sendable {
     static let valueBytes = 256
     static let recordBytes = 100
 
+    /// The threads of a load that has several connections: half of the processors.
+    static var threads: Int { min(clients, max(1, ProcessInfo.processInfo.activeProcessorCount / 2)) }
+
+    /// Where a load goes, and the processes that serve it.
+    struct Servers: Sendable {
+        var address: SocketAddress
+        var processes: [pid_t]
+    }
+
     /// Writes random keys, then reads them.
-    /// - Returns: writes a second, their p99 in milliseconds, and the same of reads.
-    func keyValue(_ endpoint: SocketAddress, by driver: any KeyValueDriver, seed: UInt64) throws(LoadGenError)
-        -> [Double]
+    /// - Returns: the figures of the writes and of the reads.
+    func keyValue(_ servers: Servers, by driver: any KeyValueDriver, seed: UInt64) throws(LoadGenError)
+        -> [LoadFigures]
     {
-        let plan = plan(endpoint, seed: seed)
+        let plan = plan(servers.address, threads: Self.threads, seed: seed)
         let codec = KeyValueCodec(seed: seed, valueBytes: Self.valueBytes)
         let shares = plan.shares
-        let writers = shares.enumerated().map { index, clients in
-            let count = UInt32(shares.count)
-            let range =
-                KeyValueScenario.keys * UInt32(index) / count..<KeyValueScenario.keys * UInt32(index + 1) / count
+        let writers = shares.map { clients in
+            let range: Range<UInt32> =
+                UInt32(keys * clients.lowerBound / Self.clients)..<UInt32(keys * clients.upperBound / Self.clients)
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: seed)
         }
-        let written = try run(plan, writers, by: driver)
+        let written = try run(plan, writers, by: driver, servers)
         guard written.workloads.allSatisfy({ !$0.ledger.written.isEmpty }) else {
             throw .failed("too few writes were acknowledged to measure reads")
         }
         let readers = zip(shares, written.workloads).map { clients, writer in
             KeyValueReader(codec: codec, ledger: writer.ledger, clients: clients, seed: seed)
         }
-        let read = try run(plan, readers, by: driver)
+        let read = try run(plan, readers, by: driver, servers)
         if let wrong = read.workloads.lazy.flatMap(\.findings.examples).first { throw .failed("wrong data: \(wrong)") }
-        return written.figures + read.figures
+        return [written.figures, read.figures]
     }
 
     /// Each client appends a record and waits until it is stored.
-    /// - Parameter request: of a client.
-    /// - Returns: records a second, and their p99 in milliseconds.
-    func append(_ endpoint: SocketAddress, _ request: (Int) -> PeerRequest) throws(LoadGenError) -> [Double] {
-        let plan = plan(endpoint, seed: 0)
-        let workloads = plan.shares.map { RepeatedRequest($0.map(request), firstClient: $0.lowerBound) }
-        return try run(plan, workloads, by: RESPDriver()).figures
+    /// - Parameters:
+    ///   - topic: Strata's topic; nil for a peer.
+    ///   - request: of a connection.
+    /// - Returns: the figures with a connection for each client, and with one for all.
+    func append(
+        _ servers: Servers, topic: String? = nil, _ request: (Int) -> PeerRequest
+    ) throws(LoadGenError) -> [LoadFigures] {
+        let apart: KeyValuePlan = plan(servers.address, threads: Self.threads, seed: 0)
+        let each: [RepeatedRequest] = apart.shares.map { RepeatedRequest($0.map(request), firstClient: $0.lowerBound) }
+        // Only the first client greets the server.
+        let first: PeerRequest = request(Self.clients)
+        let all: RepeatedRequest = RepeatedRequest(
+            [first] + Array(repeating: PeerRequest(bytes: first.bytes), count: Self.clients - 1))
+        let together: KeyValuePlan = plan(servers.address, threads: 1, seed: 0)
+        return [
+            try run(apart, each, by: AppendDriver(topic: topic, sharesConnection: false), servers).figures,
+            try run(together, [all], by: AppendDriver(topic: topic, sharesConnection: true), servers).figures,
+        ]
     }
 
-    /// As ``append(_:_:)``, by Strata's own client: as many senders, each with one record under way.
-    func produce(_ endpoints: [SocketAddress]) throws(LoadGenError) -> [Double] {
-        let plan = RecordPlan(
-            endpoints: endpoints.map(\.description), topic: PeerServers.stream, partitions: 1,
-            recordBytes: Self.recordBytes, inFlight: Self.clients, warmupSeconds: warmupSeconds,
-            windowSeconds: windowSeconds)
-        let (result, error) = try Blocking.run { try await RecordScenario.run(plan, live: LiveCounters()) }
-        if let error { throw .failed(error) }
-        return [result.operationsPerSecond, (result.service?.value(at: 0.99) ?? 0) * 1000]
-    }
-
-    private func plan(_ endpoint: SocketAddress, seed: UInt64) -> KeyValuePlan {
+    private func plan(_ endpoint: SocketAddress, threads: Int, seed: UInt64) -> KeyValuePlan {
         var plan = KeyValuePlan(
-            endpoints: [endpoint], target: "the leader", clients: Self.clients,
-            threads: max(1, ProcessInfo.processInfo.activeProcessorCount / 2), warmupSeconds: warmupSeconds,
-            windowSeconds: windowSeconds, seed: seed)
+            endpoints: [endpoint], target: "the leader", clients: Self.clients, threads: threads,
+            warmupSeconds: warmupSeconds, windowSeconds: windowSeconds, seed: seed)
         plan.host = host
         return plan
     }
 
+    /// What one thread of a load brings back.
+    private enum Part<Workload: ClosedLoopWorkload>: Sendable {
+        case clients(Result<ClosedLoopOutcome<Workload>, LoadGenError>)
+        case processors(BusyProcessors)
+    }
+
     private func run<Workload: ClosedLoopWorkload>(
-        _ plan: KeyValuePlan, _ workloads: [Workload], by driver: any KeyValueDriver
-    ) throws(LoadGenError) -> (figures: [Double], workloads: [Workload]) {
+        _ plan: KeyValuePlan, _ workloads: [Workload], by driver: any KeyValueDriver, _ servers: Servers
+    ) throws(LoadGenError) -> (figures: LoadFigures, workloads: [Workload]) {
         let shares = plan.shares
-        let results = WorkerThread.runAll(shares.count, name: "closed-loop") { index in
+        let parts: [Part<Workload>] = WorkerThread.runAll(shares.count + 1, name: "closed-loop") { index in
+            guard index < shares.count else {
+                return .processors(
+                    .measure(servers.processes, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds))
+            }
             do throws(LoadGenError) {
-                return Result<_, LoadGenError>.success(try driver.run(plan.loop(shares[index]), workloads[index]))
+                return .clients(.success(try driver.run(plan.loop(shares[index]), workloads[index])))
             } catch {
-                return .failure(error)
+                return .clients(.failure(error))
             }
         }
+        var figures: LoadFigures = LoadFigures(rate: 0, p99Milliseconds: 0, busy: .init(servers: 0, generator: 0))
         var latencies = LatencyHistogram()
         var ended: [Workload] = []
-        for result in results {
-            let outcome = try result.get()
-            if let error = outcome.firstError { throw .failed(error) }
-            guard outcome.counts.unknown == 0 else {
-                throw .failed("an operation ended with an UNKNOWN reply or a broken connection")
+        for part in parts {
+            switch part {
+            case .processors(let busy): figures.busy = busy
+            case .clients(let result):
+                let outcome = try result.get()
+                if let error = outcome.firstError { throw .failed(error) }
+                guard outcome.counts.unknown == 0 else {
+                    throw .failed("an operation ended with an UNKNOWN reply or a broken connection")
+                }
+                figures.rate += Double(outcome.counts.ok) / windowSeconds
+                latencies.merge(outcome.service)
+                ended.append(outcome.workload)
             }
-            latencies.merge(outcome.service)
-            ended.append(outcome.workload)
         }
-        let rate = Double(latencies.count) / windowSeconds
-        return ([rate, Double(latencies.value(at: 0.99)) / 1e6], ended)
+        figures.p99Milliseconds = Double(latencies.value(at: 0.99)) / 1e6
+        return (figures, ended)
     }
 }

@@ -9,6 +9,9 @@ package enum PeerProgram: String, CaseIterable, Sendable {
     case nats = "nats-server"
     case rocksdb = "db_bench"
     case fio
+    case redisBenchmark = "redis-benchmark"
+    case wrk
+    case h2load
 
     package var package: String {
         switch self {
@@ -17,13 +20,33 @@ package enum PeerProgram: String, CaseIterable, Sendable {
         case .nats: "nats-server"
         case .rocksdb: "rocksdb-tools"
         case .fio: "fio"
+        case .redisBenchmark: "redis-tools"
+        case .wrk: "wrk"
+        case .h2load: "nghttp2-client"
         }
     }
 
-    /// The program's path, or nil. Also searches the sbin folders, which a normal user's PATH omits.
-    package var path: String? {
-        let folders = (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map(String.init)
-        return (folders + ["/usr/sbin", "/usr/local/sbin"]).lazy.map { "\($0)/\(rawValue)" }
+    /// The names of its file, the preferred one first.
+    private var names: [String] {
+        switch self {
+        case .redis: ["valkey-server", rawValue]
+        case .rocksdb: ["rocksdb-bench", rawValue]
+        default: [rawValue]
+        }
+    }
+
+    /// The program's path, or nil.
+    package var path: String? { path(environment: ProcessInfo.processInfo.environment) }
+
+    /// Searches the folder of `Scripts/install-peers`, the PATH, and the sbin folders, which a user's PATH omits.
+    func path(environment: [String: String]) -> String? {
+        let installed: String? =
+            environment["LOADGEN_PEERS"].flatMap { $0.isEmpty ? nil : $0 }
+            ?? environment["HOME"].map { $0 + "/.local/share/strata/peers" }
+        var folders: [String] = installed.map { [$0 + "/bin"] } ?? []
+        folders +=
+            (environment["PATH"] ?? "").split(separator: ":").map(String.init) + ["/usr/sbin", "/usr/local/sbin"]
+        return folders.flatMap { folder in names.map { "\(folder)/\($0)" } }
             .first { FileManager.default.isExecutableFile(atPath: $0) }
     }
 
@@ -35,7 +58,8 @@ package enum PeerProgram: String, CaseIterable, Sendable {
         throw .usage(
             "missing: \(missing.map(\.rawValue).joined(separator: ", ")); install them (Debian: apt-get install "
                 + "--no-install-recommends \(missing.map(\.package).joined(separator: " "))), stop the services that "
-                + "came with them, or leave them out with --rows")
+                + "came with them, or leave them out with --rows. Scripts/install-peers installs newer servers and "
+                + "RocksDB")
     }
 
     /// The first line of the program's `--version` output.

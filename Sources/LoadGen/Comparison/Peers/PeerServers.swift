@@ -30,6 +30,8 @@ final class PeerServers {
     private let clients: [SocketAddress]
     private let peers: [SocketAddress]
 
+    var target: PeerLoad.Servers { PeerLoad.Servers(address: address, processes: processes.map(\.pid)) }
+
     func close() {
         for process in processes { process.killNow() }
         processes = []
@@ -101,11 +103,11 @@ final class PeerServers {
     static let stream = "events"
 
     /// NATS with a JetStream stream on all nodes.
+    /// - Parameter isDurable: it syncs before it answers; see ``syncsNATS(version:)``.
     static func nats(
-        _ path: String, nodes: Int, folder: String, seed: UInt64
+        _ path: String, nodes: Int, isDurable: Bool, folder: String, seed: UInt64
     ) throws(LoadGenError) -> PeerServers {
         let servers = try PeerServers(folder: folder, nodes: nodes, seed: seed)
-        let isDurable = syncsNATS(version: PeerProgram.version(path))
         let routes = servers.peers.map { "nats-route://\($0)" }.joined(separator: ", ")
         for (index, (client, peer)) in zip(servers.clients, servers.peers).enumerated() {
             let name = "n\(index + 1)"

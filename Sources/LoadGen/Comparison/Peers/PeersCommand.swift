@@ -14,15 +14,16 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         commandName: "peers",
         abstract: "Measures Strata and other systems in turn on this machine, with the same durability.",
         discussion: """
-            storage: the engine against RocksDB's db_bench · io: the disk backends against fio · kv: Redis and etcd · \
-            log: Redis Streams and NATS JetStream · all.
+            storage: the engine against RocksDB · io: the disk backends against fio · kv: Redis and etcd · \
+            log: Redis Streams and NATS JetStream · all: these four · generator: LoadGen against redis-benchmark, \
+            wrk and h2load.
 
             Every pair runs in random blocks, the peer twice in each, and the ratio is Strata by the peer. \
             Docs/Comparing.md says how to read the result.
             """)
 
     enum Suite: String, ExpressibleByArgument, CaseIterable {
-        case storage, io, kv, log, all
+        case storage, io, kv, log, all, generator
 
         init?(argument: String) { self.init(typed: argument) }
     }
@@ -47,7 +48,12 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         help: "Bytes of the block cache of storage, on both sides (default: 256 MiB).", typed: TypedOption.bytes)
     var cacheSize: Int = 256 << 20
 
-    @Option(help: "Another build of RocksDB's db_bench (default: the one on the PATH).", transform: TypedOption.path)
+    @Option(
+        help: "Memory of 'storage large', which stores ten times as much (default: 64 MiB, with --quick 16 MiB).",
+        transform: TypedOption.bytes)
+    var memoryBudget: Int?
+
+    @Option(help: "A build of RocksDB's db_bench (default: rocksdb-bench, or db_bench).", transform: TypedOption.path)
     var dbBench: String?
 
     @Option(help: "Deprecated, use --rows: only these groups of storage, separated by commas.")
@@ -81,7 +87,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     var storageSize: StorageGroup.Size {
         StorageGroup.Size(
             keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize,
-            secondsMax: timeout.map { Double($0) })
+            budgetBytes: memoryBudget ?? (options.quick ? 16 << 20 : 64 << 20), secondsMax: timeout.map { Double($0) })
     }
 
     /// The groups that `--groups` and `--verbs` select. `--groups` also knows names without their prefix `log-`.
@@ -114,6 +120,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         try check("num", num, 1000...StoragePlan.operationsMax / 8)
         try check("sync-writes", syncWrites, 1...StoragePlan.operationsMax)
         try check("cache-size", cacheSize, 0...StoragePlan.cacheBytesMax)
+        try check("memory-budget", memoryBudget, 4 << 20...4 << 30)
         try check("timeout", timeout, 1...86_400)
         if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }
         if let dbBench, !FileManager.default.isExecutableFile(atPath: dbBench) {

@@ -11,6 +11,10 @@ enum PeersStage {
     private struct Pair {
         var program: PeerProgram
         var work: ComparedWork
+        /// Another load generator that the work runs.
+        var tool: PeerProgram?
+        /// What the result says about this kind of pair.
+        var note: String?
     }
 
     /// Must be called on the main thread, which starts the measurements.
@@ -22,7 +26,9 @@ enum PeersStage {
         if let dbBench = command.dbBench { paths[.rocksdb] = dbBench }
         let all = try Self.pairs(command, paths, loadgen: loadgen)
         let pairs = try command.options.choose(among: all) { $0.work.name }
-        let programs = PeerProgram.allCases.filter { program in pairs.contains { $0.program == program } }
+        let programs = PeerProgram.allCases.filter { program in
+            pairs.contains { [$0.program, $0.tool].contains(program) }
+        }
         try PeerProgram.check(programs, paths)
         if command.options.loadgen == nil { try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false) }
 
@@ -31,11 +37,17 @@ enum PeersStage {
         var result = ComparisonStage.emptyResult(
             .peers, blocks: blocks, seed: command.options.anySeed, quick: command.options.quick)
         result.notes = programs.flatMap { notes($0, paths[$0] ?? "") }
+        for note in pairs.compactMap(\.note) where !result.notes.contains(note) { result.notes.append(note) }
         if RunEnvironment.isDebugBuild {
             result.notes.append("The load came from a debug build of LoadGen: kv and log are not to be quoted.")
         }
         try ComparisonStage.measure(works, into: &result, data: URL(fileURLWithPath: command.options.folder).path)
-        return try ComparisonStage.finish(result, results: command.options.results)
+        let limits: [String] = ServerPair.markGeneratorLimits(
+            in: &result.rows, threads: PeerLoad.threads, processors: ProcessInfo.processInfo.activeProcessorCount)
+        result.notes += limits
+        let status: ExitStatus = try ComparisonStage.finish(result, results: command.options.results)
+        if command.suite == .generator, result.state != .aborted { try GeneratorCheck.judge(result.rows) }
+        return status
     }
 
     private static func pairs(
@@ -44,14 +56,12 @@ enum PeersStage {
         let groups = try command.storageGroups()
         let server = EmbeddedCluster.serverPath(beside: loadgen)
         func servers(_ pairs: [ServerPair], seconds: Double) -> [Pair] {
-            let load = PeerLoad(warmupSeconds: 0.5, windowSeconds: seconds)
+            let load = PeerLoad(warmupSeconds: min(0.5, seconds / 4), windowSeconds: seconds)
             let syncsNATS = paths[.nats].map { PeerServers.syncsNATS(version: PeerProgram.version($0)) } ?? false
-            return pairs.map { pair in
+            return pairs.filter { $0.peer != .nats || !$0.isDurable || syncsNATS }.map { pair in
                 Pair(
-                    program: pair.peer,
-                    work: pair.work(
-                        load, isDurable: pair.peer != .nats || syncsNATS, program: paths[pair.peer] ?? "",
-                        server: server))
+                    program: pair.peer, work: pair.work(load, program: paths[pair.peer] ?? "", server: server),
+                    note: pair.work == .log ? logNote : nil)
             }
         }
         let keys = { servers(ServerPair.keyValue, seconds: command.keyValueSeconds) }
@@ -60,7 +70,8 @@ enum PeersStage {
             groups.map { group in
                 Pair(
                     program: .rocksdb,
-                    work: group.work(command.storageSize, dbBench: paths[.rocksdb] ?? "", loadgen: loadgen))
+                    work: group.work(command.storageSize, dbBench: paths[.rocksdb] ?? "", loadgen: loadgen),
+                    note: group.note(command.storageSize))
             }
         }
         let disks = {
@@ -68,7 +79,16 @@ enum PeersStage {
                 Pair(program: .fio, work: pair.work(command.size, fio: paths[.fio] ?? "", loadgen: loadgen))
             }
         }
+        let generators: () -> [Pair] = {
+            GeneratorCheck.all.map { check in
+                let work: ComparedWork = check.work(
+                    seconds: Int(command.keyValueSeconds.rounded(.up)), program: paths[check.pair.peer] ?? "",
+                    generator: paths[check.tool] ?? "")
+                return Pair(program: check.pair.peer, work: work, tool: check.tool)
+            }
+        }
         return switch command.suite {
+        case .generator: generators()
         case .storage: storage()
         case .io: disks()
         case .kv: keys()
@@ -76,6 +96,10 @@ enum PeersStage {
         case .all: keys() + logs() + storage() + disks()
         }
     }
+
+    private static let logNote: String =
+        "log: 64 clients have one record of 100 bytes in flight each, on 64 connections or on one. Records that are "
+        + "due together on a connection leave in one write: as commands in a row to a peer, as one request to Strata."
 
     /// Version and durability of a peer, and what is unequal about the pair.
     private static func notes(_ program: PeerProgram, _ path: String) -> [String] {
@@ -87,13 +111,12 @@ enum PeersStage {
             return [
                 "\(version): syncs on a majority, linearizable reads; both sides of a pair get the same protocol "
                     + "from the same client. By HTTP, etcd's JSON gateway translates each request to gRPC, which costs "
-                    + "it processor time. By gRPC, the client needs more of the shared processors than a bare socket "
-                    + "does, which moves the ratio towards 1."
+                    + "it processor time."
             ]
         case .nats:
             return [
                 PeerServers.syncsNATS(version: version)
-                    ? "\(version): sync_interval always."
+                    ? "\(version): sync_interval always in the rows 'fsync', and its default in the rows 'page cache'."
                     : "\(version): this version answers from the page cache and syncs every two minutes; Strata syncs "
                         + "on a majority before it answers."
             ]
@@ -104,15 +127,15 @@ enum PeersStage {
             guard trial?.text.contains("Assertions are enabled") == true else { return [version + "."] }
             return [
                 "\(version): built with assertions on, as Debian's package is, so a release build is faster and the "
-                    + "ratio to it smaller; --db-bench takes another build."
+                    + "ratio to it smaller; Scripts/install-peers installs one."
             ]
-        case .fio: return [version + "."]
+        case .fio, .redisBenchmark, .wrk, .h2load: return [version + "."]
         }
     }
 
     /// Refuses a measurement that lacks a figure.
     static func check(_ figures: [Double], _ rows: [(name: String, quantity: Quantity)]) throws(LoadGenError) {
-        let missing = zip(rows, figures).filter { $0.1 <= 0 }.map(\.0.name)
+        let missing = zip(rows, figures).filter { $0.1 <= 0 || !$0.1.isFinite }.map(\.0.name)
         guard missing.isEmpty else { throw .failed("no figure of " + missing.joined(separator: ", ")) }
     }
 }

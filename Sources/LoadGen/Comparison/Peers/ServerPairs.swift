@@ -3,6 +3,7 @@
 import Foundation
 import LabCluster
 import LabKit
+import LabScenarios
 import LoadCore
 
 /// One peer and Strata, with the same number of nodes.
@@ -22,6 +23,8 @@ struct ServerPair: Sendable {
     let work: Work
     let peer: PeerProgram
     let nodes: Int
+    /// Whether the peer syncs before it answers. Strata always does.
+    var isDurable: Bool = true
 
     /// In the order of the table.
     static let keyValue = [
@@ -32,10 +35,14 @@ struct ServerPair: Sendable {
     ]
     static let log = [
         ServerPair(work: .log, peer: .redis, nodes: 1), ServerPair(work: .log, peer: .nats, nodes: 1),
-        ServerPair(work: .log, peer: .nats, nodes: 3),
+        ServerPair(work: .log, peer: .nats, nodes: 3), ServerPair(work: .log, peer: .nats, nodes: 1, isDurable: false),
+        ServerPair(work: .log, peer: .nats, nodes: 3, isDurable: false),
     ]
 
-    private var title: String {
+    /// The loads of a measurement, in their order.
+    var operations: [String] { work == .log ? ["append", "append on one connection"] : ["put", "get"] }
+
+    var title: String {
         guard case .keyValue(let wire) = work else { return "log \(peerName)" }
         return "kv \(peerName) by \(wire.rawValue)"
     }
@@ -58,66 +65,100 @@ struct ServerPair: Sendable {
     }
 
     /// - Parameters:
-    ///   - isDurable: whether the peer syncs before it answers.
+    ///   - program: the path of the peer's server.
     ///   - server: the path of Strata's server.
-    func work(_ load: PeerLoad, isDurable: Bool, program: String, server: String) -> ComparedWork {
+    func work(_ load: PeerLoad, program: String, server: String) -> ComparedWork {
         let place = nodes == 1 ? "one node" : "three nodes"
         let safety = isDurable ? "fsync" : "page cache against fsync"
         let name = "\(title), \(place), \(safety)"
-        let rows: [(String, Quantity)] =
-            work == .log
-            ? [("append", .rate), ("append p99", .latency)]
-            : [("put", .rate), ("put p99", .latency), ("get", .rate), ("get p99", .latency)]
-        return ComparedWork(
-            name: name, sides: sides, rows: rows.map { ("\(name): \($0.0)", $0.1) }
-        ) { side, folder, seed throws(LoadGenError) in
-            side == 0
+        let rows: [(name: String, quantity: Quantity)] = operations.flatMap { LoadFigures.rows("\(name): \($0)") }
+        let isValkey: Bool = program.hasSuffix("valkey-server")
+        let sides: [String] = sides.map { isValkey ? $0.replacingOccurrences(of: "Redis", with: "Valkey") : $0 }
+        return ComparedWork(name: name, sides: sides, rows: rows) { side, folder, seed throws(LoadGenError) in
+            let loads: [LoadFigures] =
+                side == 0
                 ? try measurePeer(load, program, folder: folder, seed: seed)
                 : try measureStrata(load, server, folder: folder, seed: seed)
+            let figures: [Double] = loads.flatMap(\.values)
+            try PeersStage.check(figures, rows)
+            return figures
         }
     }
 
-    private func measurePeer(
-        _ load: PeerLoad, _ program: String, folder: String, seed: UInt64
-    ) throws(LoadGenError) -> [Double] {
-        let servers: PeerServers
+    func startPeer(_ program: String, folder: String, seed: UInt64) throws(LoadGenError) -> PeerServers {
         switch peer {
-        case .redis: servers = try .redis(program, folder: folder, seed: seed)
-        case .etcd: servers = try .etcd(program, nodes: nodes, folder: folder, seed: seed)
-        default: servers = try .nats(program, nodes: nodes, folder: folder, seed: seed)
+        case .redis: try .redis(program, folder: folder, seed: seed)
+        case .etcd: try .etcd(program, nodes: nodes, folder: folder, seed: seed)
+        default: try .nats(program, nodes: nodes, isDurable: isDurable, folder: folder, seed: seed)
         }
+    }
+
+    /// - Returns: the figures of each of `operations`.
+    func measurePeer(
+        _ load: PeerLoad, _ program: String, folder: String, seed: UInt64
+    ) throws(LoadGenError) -> [LoadFigures] {
+        let servers: PeerServers = try startPeer(program, folder: folder, seed: seed)
         defer { servers.close() }
         return switch work {
-        case .keyValue(.resp): try load.keyValue(servers.address, by: RESPDriver(), seed: seed)
-        case .keyValue(.http): try load.keyValue(servers.address, by: HTTPDriver.etcd, seed: seed)
-        case .keyValue(.grpc): try load.keyValue(servers.address, by: GRPCDriver.etcd, seed: seed)
-        case .log: try append(load, to: servers.address)
+        case .keyValue(.resp): try load.keyValue(servers.target, by: RESPDriver(), seed: seed)
+        case .keyValue(.http): try load.keyValue(servers.target, by: HTTPDriver.etcd, seed: seed)
+        case .keyValue(.grpc): try load.keyValue(servers.target, by: GRPCDriver.etcd, seed: seed)
+        case .log:
+            try load.append(servers.target) { client in
+                peer == .redis
+                    ? .redisAppend(PeerServers.stream, record: Self.record)
+                    : .nats(PeerServers.stream, client: client, Self.record)
+            }
         }
     }
 
-    private func append(_ load: PeerLoad, to address: SocketAddress) throws(LoadGenError) -> [Double] {
-        let record = [UInt8](repeating: UInt8(ascii: "r"), count: PeerLoad.recordBytes)
-        return try load.append(address) { client in
-            peer == .redis
-                ? .redisAppend(PeerServers.stream, record: record)
-                : .nats(PeerServers.stream, client: client, record)
-        }
-    }
+    private static let record: [UInt8] = Array(repeating: UInt8(ascii: "r"), count: PeerLoad.recordBytes)
 
     private func measureStrata(
         _ load: PeerLoad, _ server: String, folder: String, seed: UInt64
-    ) throws(LoadGenError) -> [Double] {
+    ) throws(LoadGenError) -> [LoadFigures] {
         let cluster = try EmbeddedCluster(
             EmbeddedCluster.Options(nodes: nodes, folder: folder + "/strata", seed: seed), serverExecutable: server)
         defer { cluster.close(keepLogs: false) }
         try cluster.startAll()
         let leader = try cluster.waitForLeader()
         let node = cluster.nodes[leader]
-        return switch work {
-        case .keyValue(.resp): try load.keyValue(node.resp, by: RESPDriver(), seed: seed)
-        case .keyValue(.http): try load.keyValue(node.http, by: HTTPDriver.strata, seed: seed)
-        case .keyValue(.grpc): try load.keyValue(node.grpc, by: GRPCDriver.strata, seed: seed)
-        case .log: try load.produce(cluster.grpcEndpoints)
+        func at(_ address: SocketAddress) -> PeerLoad.Servers {
+            PeerLoad.Servers(address: address, processes: cluster.processes.map(\.pid))
         }
+        switch work {
+        case .keyValue(.resp): return try load.keyValue(at(node.resp), by: RESPDriver(), seed: seed)
+        case .keyValue(.http): return try load.keyValue(at(node.http), by: HTTPDriver.strata, seed: seed)
+        case .keyValue(.grpc): return try load.keyValue(at(node.grpc), by: GRPCDriver.strata, seed: seed)
+        case .log:
+            let topic: String = PeerServers.stream
+            let address: SocketAddress = try IngestScenario.createLog(topic, endpoints: cluster.grpcEndpoints)
+            return try load.append(at(address), topic: topic) { _ in PeerRequest(bytes: Self.record) }
+        }
+    }
+
+    /// Marks the rates that the generator has limited, by the medians of their rows, and returns a note for each.
+    static func markGeneratorLimits(in rows: inout [ComparisonRow], threads: Int, processors: Int) -> [String] {
+        var notes: [String] = []
+        for index in rows.indices {
+            let rate: ComparisonRow = rows[index]
+            let costs: [ComparisonRow] = LoadFigures.rows(rate.row).filter { $0.quantity == .cost }
+                .compactMap { cost in rows.first { $0.row == cost.name } }
+            guard costs.count == 2 else { continue }
+            func isLimit(_ figure: (ComparisonRow) -> Double) -> Bool {
+                let busy: [Double] = costs.map { figure($0) * figure(rate) / 1e6 }
+                return LoadFigures.isGeneratorLimit(
+                    BusyProcessors(servers: busy[0], generator: busy[1]),
+                    threads: rate.row.hasSuffix("on one connection") ? 1 : threads, processors: processors)
+            }
+            let sides: [String] =
+                (isLimit(\.baseline) ? [rate.baselineSide] : []) + (isLimit(\.other) ? [rate.otherSide] : [])
+            guard !sides.isEmpty else { continue }
+            rows[index].generatorLimited = sides
+            notes.append(
+                "\(rate.row): the generator was the limit for \(sides.joined(separator: " and ")); compare the "
+                    + "servers' processor time instead.")
+        }
+        return notes
     }
 }

@@ -1,4 +1,4 @@
-// The storage engine against RocksDB's db_bench: the same sizes and order of verbs, one process for each group.
+// The storage engine against RocksDB: the same sizes and order of verbs, one process for each group.
 // Groups that begin with "log" keep a write-ahead log; the others have none on either side, as under a replicated log.
 import Foundation
 import LabCluster
@@ -15,6 +15,8 @@ struct StorageGroup: Sendable {
     var memtableBytes = 64 << 20
     /// Writes, in multiples of the number of keys.
     var times = 1
+    /// Its data is ten times its memory budget, from which all its sizes follow.
+    var isLarge: Bool = false
 
     static let all = [
         // Large enough that nothing is written out with the default number of keys.
@@ -41,28 +43,52 @@ struct StorageGroup: Sendable {
         StorageGroup(name: "log-fillsync", verbs: ["fillsync"], counted: ["fillsync"], hasLog: true, isSynced: true),
         // Long enough for several compactions; the longest single write is what counts.
         StorageGroup(name: "log-sustained", verbs: ["overwrite"], counted: [], hasLog: true, times: 8),
+        StorageGroup(
+            name: "large", verbs: ["fillseq", "overwrite"] + settled + ["readrandom", "seekrandom"],
+            counted: ["fillseq", "overwrite", "readrandom", "seekrandom"], isLarge: true),
     ]
 
     private static let settled = ["flush", "waitforcompaction"]
     private static let reads = ["readrandom", "readmissing", "readseq", "seekrandom", "readwhilewriting"]
     private static let keyBytes = 16
-    private static let valueBytes = 100
+    /// The large group has the values of RocksDB's own published benchmarks.
+    private var valueBytes: Int { isLarge ? 400 : 100 }
 
     struct Size: Sendable {
         var keys: Int
         var syncedWrites: Int
         var cacheBytes: Int
+        /// Memtables and cache of the large group together.
+        var budgetBytes: Int = 64 << 20
         /// The time limit of each process; nil for the usual one.
         var secondsMax: Double?
     }
 
-    private var isTimed: Bool { times > 1 }
+    private var isTimed: Bool { times > 1 || isLarge }
+
+    private func keys(_ size: Size) -> Int {
+        isLarge ? 10 * size.budgetBytes / (Self.keyBytes + valueBytes) : size.keys
+    }
+
+    /// The sizes of the group, for the result.
+    func note(_ size: Size) -> String {
+        let data: String =
+            "\(NumberText.grouped(UInt64(keys(size)))) keys of \(Self.keyBytes) + \(valueBytes) bytes "
+            + "(\((keys(size) * (Self.keyBytes + valueBytes)) >> 20) MiB)"
+        guard isLarge else {
+            return "storage: \(data), a cache of \(size.cacheBytes >> 20) MiB, and memtables of 64 MiB (memtable "
+                + "groups: 1 GiB; compact: 8 MiB). Data that fits in a memtable is written without a flush."
+        }
+        return "storage large: \(data) in a budget of \(size.budgetBytes >> 20) MiB, without a write-ahead log. "
+            + "Three memtables and the cache have a quarter each; RocksDB keeps indexes and filters beside that. Both "
+            + "read through the kernel's page cache. The stalls are those of overwrite."
+    }
 
     /// The bytes of keys and values that are put; nil if unknown or if nothing goes to disk.
     private func putBytes(_ size: Size) -> Int? {
         guard hasLog || verbs.contains("flush"), !verbs.contains("readwhilewriting") else { return nil }
         let writes = verbs.count { ["fillseq", "fillrandom", "overwrite", "fillsync"].contains($0) }
-        return writes * (isSynced ? size.syncedWrites : size.keys * times) * (Self.keyBytes + Self.valueBytes)
+        return writes * (isSynced ? size.syncedWrites : keys(size) * times) * (Self.keyBytes + valueBytes)
     }
 
     func work(_ size: Size, dbBench: String, loadgen: String) -> ComparedWork {
@@ -70,6 +96,7 @@ struct StorageGroup: Sendable {
         let putBytes = putBytes(size)
         var rows: [(name: String, quantity: Quantity)] = counted.map { ("\(name): \($0)", .rate) }
         if isTimed { rows.append(("\(name): longest write", .latency)) }
+        if isLarge { rows.append(("\(name): write p99.99", .latency)) }
         rows += [("\(name): memory", .memory), ("\(name): processor time", .processor)]
         if putBytes != nil { rows.append(("\(name): written", .written)) }
         return ComparedWork(name: name, sides: ["RocksDB", "Strata"], rows: rows) {
@@ -81,7 +108,8 @@ struct StorageGroup: Sendable {
             ) { costs.sample($0) }
             let rates = Dictionary(Measurement.rates(in: output).map { ($0.name, $0.rate) }) { $1 }
             var figures = counted.map { rates[$0] ?? 0 }
-            if isTimed { figures.append(Self.longest(in: output) ?? 0) }
+            if isTimed { figures.append(Self.milliseconds("Max", in: output) ?? 0) }
+            if isLarge { figures.append(Self.milliseconds("P99.99", in: output) ?? 0) }
             figures += [Double(costs.memoryBytes) / 1_048_576, costs.processorSeconds]
             if let putBytes { figures.append(Double(costs.writtenBytes) / Double(putBytes)) }
             try PeersStage.check(figures, rows)
@@ -91,26 +119,35 @@ struct StorageGroup: Sendable {
 
     /// The command line of db_bench or LoadGen. They share most options.
     func arguments(_ size: Size, isStrata: Bool, folder: String, seed: UInt64) -> [String] {
+        // Tables and levels of the large group shrink with its memtables, in the proportions of both defaults.
+        let quarter: Int? = isLarge ? size.budgetBytes / 4 : nil
+        let (memtableBytes, tableBytes): (Int, Int) = (quarter ?? memtableBytes, quarter ?? 64 << 20)
         var common = [
-            "--num=\(size.keys)", "--key_size=\(Self.keyBytes)", "--value_size=\(Self.valueBytes)", "--bloom_bits=10",
+            "--num=\(keys(size))", "--key_size=\(Self.keyBytes)", "--value_size=\(valueBytes)", "--bloom_bits=10",
             "--block_size=4096", "--write_buffer_size=\(memtableBytes)", "--max_write_buffer_number=3", "--threads=1",
-            "--compression_type=none", "--seed=\(seed)", "--db=\(folder)/store", "--cache_size=\(size.cacheBytes)",
+            "--compression_type=none", "--seed=\(seed)", "--db=\(folder)/store",
+            "--cache_size=\(quarter ?? size.cacheBytes)",
             "--disable_wal=\(hasLog ? 0 : 1)", "--sync=\(isSynced ? 1 : 0)", "--histogram=\(isTimed ? 1 : 0)",
         ]
-        if isSynced || isTimed { common.append("--writes=\(isSynced ? size.syncedWrites : size.keys * times)") }
+        if isSynced || isTimed { common.append("--writes=\(isSynced ? size.syncedWrites : keys(size) * times)") }
+        if isLarge { common.append("--reads=\(keys(size) / 8)") }
+        // Older builds of LoadGen don't know these two options.
+        if isLarge || !isStrata {
+            common += ["--target_file_size_base=\(tableBytes)", "--max_bytes_for_level_base=\(4 * tableBytes)"]
+        }
         guard isStrata else {
             return [
                 "--benchmarks=" + verbs.joined(separator: ","), "--verify_checksum=1", "--max_background_jobs=2",
-                "--open_files=-1", "--statistics=0", "--target_file_size_base=67108864",
-                "--max_bytes_for_level_base=268435456", "--level_compaction_dynamic_level_bytes=true",
+                "--open_files=-1", "--statistics=0", "--level_compaction_dynamic_level_bytes=true",
             ] + common
         }
         return ["storage"] + verbs + ["--no-write"] + (hasIndex ? ["--memtable_hash_index=1"] : []) + common
     }
 
-    /// `Min: 0.31  Median: 1.92  Max: 5120.25`, in microseconds; here in milliseconds.
-    static func longest(in output: String) -> Double? {
-        guard let start = output.range(of: "Max: ")?.upperBound else { return nil }
-        return Double(output[start...].drop { $0 == " " }.prefix { $0.isNumber || $0 == "." }).map { $0 / 1000 }
+    /// A figure of the histogram of `overwrite`, such as `Max: 5120.25`. That is in microseconds.
+    static func milliseconds(_ name: String, in output: String) -> Double? {
+        let rest: Substring = output[(output.range(of: "overwrite ")?.upperBound ?? output.startIndex)...]
+        guard let start = rest.range(of: "\(name): ")?.upperBound else { return nil }
+        return Double(rest[start...].drop { $0 == " " }.prefix { $0.isNumber || $0 == "." }).map { $0 / 1000 }
     }
 }

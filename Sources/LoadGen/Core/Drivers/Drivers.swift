@@ -25,6 +25,19 @@ package struct RESPDriver: KeyValueDriver {
 enum KeyRequest: Hashable, Sendable {
     case put(key: Data, value: Data)
     case get(key: Data)
+
+    /// - Precondition: `bytes` are a `SET` or a `GET`.
+    init(resp bytes: UnsafeRawBufferPointer) {
+        // Behind `*3\r\n`, each word looks like a reply.
+        var rest = UnsafeRawBufferPointer(rebasing: bytes[4...])
+        var words: [UnsafeRawBufferPointer] = []
+        words.reserveCapacity(3)
+        while case .reply(let word) = RESPParser.parse(rest) {
+            words.append(word.payload)
+            rest = UnsafeRawBufferPointer(rebasing: rest[word.byteCount...])
+        }
+        self = words.count == 3 ? .put(key: Data(words[1]), value: Data(words[2])) : .get(key: Data(words[1]))
+    }
 }
 
 /// The answer to a ``KeyRequest``.
@@ -32,6 +45,19 @@ package enum KeyAnswer: Hashable, Sendable {
     case stored
     case found(Data)
     case missing
+
+    /// Calls `body` with the same answer in RESP.
+    func withReply<Value>(_ body: (RESPReply) -> Value) -> Value {
+        let (kind, payload): (RESPReply.Kind, Data) =
+            switch self {
+            case .stored: (.status, Data())
+            case .found(let value): (.bulk, value)
+            case .missing: (.null, Data())
+            }
+        return payload.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
+            body(RESPReply(kind: kind, payload: bytes, byteCount: bytes.count))
+        }
+    }
 }
 
 extension ClosedLoopWorkload {
@@ -40,27 +66,12 @@ extension ClosedLoopWorkload {
     func keyRequest(_ client: Int) -> KeyRequest {
         withUnsafeTemporaryAllocation(byteCount: requestBytesMax, alignment: 16) { buffer in
             let count = compose(client, into: buffer)
-            // Behind `*3\r\n`, each word looks like a reply.
-            var rest = UnsafeRawBufferPointer(rebasing: buffer[4..<count])
-            var words: [Data] = []
-            while case .reply(let word) = RESPParser.parse(rest) {
-                words.append(Data(word.payload))
-                rest = UnsafeRawBufferPointer(rebasing: rest[word.byteCount...])
-            }
-            return words.count == 3 ? .put(key: words[1], value: words[2]) : .get(key: words[1])
+            return KeyRequest(resp: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
         }
     }
 
     /// Completes the client's current request. False when the answer does not fit the request.
     package mutating func complete(_ client: Int, with answer: KeyAnswer) -> Bool {
-        let (kind, payload): (RESPReply.Kind, Data) =
-            switch answer {
-            case .stored: (.status, Data())
-            case .found(let value): (.bulk, value)
-            case .missing: (.null, Data())
-            }
-        return payload.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
-            complete(client, RESPReply(kind: kind, payload: bytes, byteCount: bytes.count))
-        }
+        answer.withReply { complete(client, $0) }
     }
 }

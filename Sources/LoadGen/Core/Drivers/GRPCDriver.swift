@@ -1,10 +1,6 @@
-// Keys over gRPC, to etcd's v3 API and to Strata. Both get unary calls from the same plain gRPC client, without
-// Strata's sessions and retries. The clients of one plan share a connection. Reads are linearizable, which is the
-// default of both systems.
-import Foundation
-import GRPCCore
-import GRPCNIOTransportHTTP2
-import GRPCProtobuf
+// Keys over gRPC, to etcd's v3 API and to Strata. Both get unary calls from the same loop, without Strata's sessions
+// and retries. The clients of one plan share a connection. Reads are linearizable, the default of both systems.
+package import Foundation
 import StrataProtocol
 import SwiftProtobuf
 
@@ -13,68 +9,66 @@ package enum GRPCDriver: KeyValueDriver {
     case etcd
     case strata
 
-    private typealias Connection = GRPCClient<HTTP2ClientTransport.Posix>
-
-    private static let etcdPut = MethodDescriptor(fullyQualifiedService: "etcdserverpb.KV", method: "Put")
-    private static let etcdRange = MethodDescriptor(fullyQualifiedService: "etcdserverpb.KV", method: "Range")
-
-    /// Talks to the plan's first endpoint, whose host must be an IPv4 address.
     package func run<Workload: ClosedLoopWorkload>(
         _ plan: ClosedLoopPlan, _ workload: Workload
     ) throws(LoadGenError) -> ClosedLoopOutcome<Workload> {
-        try Blocking.run {
-            let connection = try Self.connection(to: plan.endpoints[0])
-            // Not awaited: it may never end if the server has died. Its errors show up in the calls.
-            let running = Task { try await connection.runConnections() }
-            defer {
-                connection.beginGracefulShutdown()
-                running.cancel()
-            }
-            return try await CallLoop(plan, workload).run { try await send($0, on: connection) }
-        }
+        try PipelinedLoop.run(plan, workload, over: [KeyCalls(self)])
     }
 
-    private static func connection(to address: SocketAddress) throws -> Connection {
-        var config = HTTP2ClientTransport.Posix.Config.defaults
-        // Coalescing would add up to 100 µs to each call.
-        config.connection.flushCoalescing = nil
-        return GRPCClient(
-            transport: try HTTP2ClientTransport.Posix(
-                target: .ipv4(address: address.host, port: Int(address.port)), transportSecurity: .plaintext,
-                config: config))
-    }
-
-    private func send(_ request: KeyRequest, on connection: Connection) async throws -> KeyAnswer {
-        switch (self, request) {
-        case (.etcd, .put(let key, let value)):
-            let _: Google_Protobuf_Empty = try await connection.call(Self.etcdPut, EtcdRequest(key: key, value: value))
-            return .stored
-        case (.etcd, .get(let key)):
-            let response: EtcdRangeResponse = try await connection.call(Self.etcdRange, EtcdRequest(key: key))
-            return response.answer
-        case (.strata, .put(let key, let value)):
-            var message = Strata_V1_PutRequest()
+    /// The method and the message of a request.
+    package func call(key: Data, value: Data?) throws -> (path: String, message: [UInt8]) {
+        switch (self, value) {
+        case (.etcd, let value?):
+            return ("/etcdserverpb.KV/Put", try EtcdRequest(key: key, value: value).serializedBytes())
+        case (.etcd, nil):
+            return ("/etcdserverpb.KV/Range", try EtcdRequest(key: key).serializedBytes())
+        case (.strata, let value?):
+            var message: Strata_V1_PutRequest = Strata_V1_PutRequest()
             message.key = key
             message.value = value
-            let _: Strata_V1_PutResponse = try await connection.call(Strata_V1_KeyValue.Method.Put.descriptor, message)
-            return .stored
-        case (.strata, .get(let key)):
-            var message = Strata_V1_GetRequest()
+            return ("/strata.v1.KeyValue/Put", try message.serializedBytes())
+        case (.strata, nil):
+            var message: Strata_V1_GetRequest = Strata_V1_GetRequest()
             message.key = key
-            let response: Strata_V1_GetResponse = try await connection.call(
-                Strata_V1_KeyValue.Method.Get.descriptor, message)
-            return response.found ? .found(response.value) : .missing
+            return ("/strata.v1.KeyValue/Get", try message.serializedBytes())
         }
+    }
+
+    fileprivate func answer(toGet message: [UInt8]) throws -> KeyAnswer {
+        guard self == .strata else { return try EtcdRangeResponse(serializedBytes: message).answer }
+        let response: Strata_V1_GetResponse = try Strata_V1_GetResponse(serializedBytes: message)
+        return response.found ? .found(response.value) : .missing
     }
 }
 
-extension GRPCClient {
-    fileprivate func call<Request: Message, Response: Message>(
-        _ method: MethodDescriptor, _ request: Request
-    ) async throws -> Response {
-        try await unary(
-            request: ClientRequest(message: request), descriptor: method, serializer: ProtobufSerializer<Request>(),
-            deserializer: ProtobufDeserializer<Response>(), options: .defaults
-        ) { try $0.message }
+/// One call for each `SET` and `GET` of a workload.
+struct KeyCalls: Pipeline {
+    private let driver: GRPCDriver
+    private var session: GRPCSession = GRPCSession()
+    /// The open calls, by stream.
+    private var calls: [Int: (client: Int, isPut: Bool)] = [:]
+
+    init(_ driver: GRPCDriver) { self.driver = driver }
+
+    mutating func send(_ request: UnsafeRawBufferPointer, of client: Int) throws {
+        let (key, value): (Data, Data?) =
+            switch KeyRequest(resp: request) {
+            case .put(let key, let value): (key, value)
+            case .get(let key): (key, nil)
+            }
+        let (path, message): (String, [UInt8]) = try driver.call(key: key, value: value)
+        let stream: Int = try session.open(path, isUnary: true)
+        session.send(message, on: stream)
+        calls[stream] = (client, value != nil)
+    }
+
+    mutating func drain(into output: inout [UInt8]) { session.drain(into: &output) }
+
+    mutating func receive(_ bytes: UnsafeRawBufferPointer, answer: (Int, RESPReply) -> Void) throws -> Int {
+        try session.receive(bytes) { stream, message in
+            guard let call = calls.removeValue(forKey: stream) else { return }
+            let found: KeyAnswer = call.isPut ? .stored : try driver.answer(toGet: message)
+            found.withReply { answer(call.client, $0) }
+        }
     }
 }

@@ -2,6 +2,17 @@
 // NATS. The first byte identifies the protocol, so a connection needs no setting. These are not general parsers.
 import Glibc
 
+extension RESPParse {
+    /// Looks at the first reply in `bytes`, in any of the three protocols.
+    static func first(in bytes: UnsafeRawBufferPointer) -> RESPParse {
+        switch bytes.first {
+        case UInt8(ascii: "H"): HTTPReplyParser.parse(bytes)
+        case UInt8(ascii: "I"), UInt8(ascii: "M"), UInt8(ascii: "P"): NATSReplyParser.parse(bytes)
+        default: RESPParser.parse(bytes)
+        }
+    }
+}
+
 extension UnsafeRawBufferPointer {
     /// Returns the index after the first match of `text` at or after `start`. Cheap enough to run on every reply.
     package func end(of text: StaticString, from start: Int = 0) -> Int? {

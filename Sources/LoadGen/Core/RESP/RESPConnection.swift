@@ -155,17 +155,15 @@ final class RESPConnection {
     }
 
     /// The next reply among the received bytes. The caller passes a reply to `consume` when it is done with it.
-    func nextReply() -> RESPParse {
-        let bytes = UnsafeRawBufferPointer(rebasing: incoming[incomingStart..<incomingEnd])
-        return switch bytes.first {
-        case UInt8(ascii: "H"): HTTPReplyParser.parse(bytes)
-        case UInt8(ascii: "I"), UInt8(ascii: "M"), UInt8(ascii: "P"): NATSReplyParser.parse(bytes)
-        default: RESPParser.parse(bytes)
-        }
-    }
+    func nextReply() -> RESPParse { .first(in: received) }
 
-    func consume(_ reply: RESPReply) {
-        incomingStart += reply.byteCount
+    /// The bytes that are not consumed yet; valid until the next read.
+    var received: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: incoming[incomingStart..<incomingEnd]) }
+
+    func consume(_ reply: RESPReply) { consume(bytes: reply.byteCount) }
+
+    func consume(bytes: Int) {
+        incomingStart += bytes
         if incomingStart == incomingEnd {
             incomingStart = 0
             incomingEnd = 0

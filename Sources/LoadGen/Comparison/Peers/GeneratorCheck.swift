@@ -1,0 +1,104 @@
+// Checks LoadGen against the load generators that the peers' users know. Both drive the same peer with as many
+// connections, requests in flight and bytes. A rate far below theirs would make the peer look slower than it is.
+import Foundation
+import LabCluster
+import LabKit
+import LoadCore
+
+struct GeneratorCheck: Sendable {
+    let pair: ServerPair
+    let tool: PeerProgram
+
+    /// The least that LoadGen must reach of the other generator's rate.
+    static let ratioMin: Double = 0.85
+
+    static let all: [GeneratorCheck] = [
+        GeneratorCheck(pair: ServerPair(work: .keyValue(.resp), peer: .redis, nodes: 1), tool: .redisBenchmark),
+        GeneratorCheck(pair: ServerPair(work: .log, peer: .redis, nodes: 1), tool: .redisBenchmark),
+        GeneratorCheck(pair: ServerPair(work: .keyValue(.http), peer: .etcd, nodes: 1), tool: .wrk),
+        GeneratorCheck(pair: ServerPair(work: .keyValue(.grpc), peer: .etcd, nodes: 3), tool: .h2load),
+    ]
+
+    /// - Parameters:
+    ///   - seconds: the length of each load; wrk takes whole seconds only.
+    ///   - program: the peer's path.
+    ///   - generator: the path of `tool`.
+    func work(seconds: Int, program: String, generator: String) -> ComparedWork {
+        let name: String = "generator, \(pair.title)"
+        let rows: [(name: String, quantity: Quantity)] = pair.operations.map { ("\(name): \($0)", .rate) }
+        // wrk and h2load repeat one request, so LoadGen gets as few keys as it can work with.
+        let load: PeerLoad = PeerLoad(warmupSeconds: 0.1, windowSeconds: Double(seconds), keys: PeerLoad.clients)
+        return ComparedWork(name: name, sides: [tool.rawValue, "LoadGen"], rows: rows) {
+            side, folder, seed throws(LoadGenError) in
+            guard side == 0 else { return try pair.measurePeer(load, program, folder: folder, seed: seed).map(\.rate) }
+            let servers: PeerServers = try pair.startPeer(program, folder: folder, seed: seed)
+            defer { servers.close() }
+            var rates: [Double] = []
+            for isFirst in [true, false] {
+                let line: [String]
+                do {
+                    line = try arguments(isFirst: isFirst, servers.address, seconds: seconds, folder: folder)
+                } catch {
+                    throw .failed("can't write the request for \(tool.rawValue): \(error)")
+                }
+                rates.append(Self.rate(in: try ChildRun.run(generator, line, log: folder + ".log")) ?? 0)
+            }
+            try PeersStage.check(rates, rows)
+            return rates
+        }
+    }
+
+    /// The tool's command line for the first or the second of the pair's operations.
+    private func arguments(isFirst: Bool, _ address: SocketAddress, seconds: Int, folder: String) throws -> [String] {
+        let (clients, threads): (Int, Int) = (PeerLoad.clients, PeerLoad.threads)
+        let (key, value): (Data, Data) = (Data(repeating: 107, count: 16), Data(count: PeerLoad.valueBytes))
+        let file: URL = URL(fileURLWithPath: folder + "/request")
+        // redis-benchmark has no time limit; this many requests take about as long.
+        let redis: [String] = ["-h", address.host, "-p", "\(address.port)", "--csv", "-n", "\(seconds * 64_000)"]
+        switch pair.work {
+        case .log:
+            let record: String = String(repeating: "r", count: PeerLoad.recordBytes)
+            return redis + (isFirst ? ["-c", "\(clients)"] : ["-c", "1", "-P", "\(clients)"])
+                + ["XADD", PeerServers.stream, "*", "v", record]
+        case .keyValue(.resp):
+            return redis + ["-c", "\(clients)", "-r", "\(clients)", "-d", "\(value.count)"]
+                + ["-t", isFirst ? "set" : "get"]
+        case .keyValue(.http):
+            let valueField: String = isFirst ? ",\"value\":\"\(value.base64EncodedString())\"" : ""
+            let script: String = "wrk.method='POST' wrk.body='{\"key\":\"\(key.base64EncodedString())\"\(valueField)}'"
+            try Data(script.utf8).write(to: file)
+            let url: String = "http://\(address)/v3/kv/\(isFirst ? "put" : "range")"
+            return ["-t\(threads)", "-c\(clients)", "-d\(seconds)s", "-s", file.path, url]
+        case .keyValue(.grpc):
+            let (path, message): (String, [UInt8]) = try GRPCDriver.etcd.call(key: key, value: isFirst ? value : nil)
+            let head: [UInt8] = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) }
+            try Data(head + message).write(to: file)
+            return [
+                "-t\(threads)", "-c\(threads)", "-m\(max(1, clients / threads))", "-D\(seconds)",
+                "--warm-up-time=100ms", "-d", file.path, "-H", "content-type: application/grpc", "-H", "te: trailers",
+                "http://\(address)\(path)",
+            ]
+        }
+    }
+
+    /// The rate that redis-benchmark, wrk or h2load printed; nil if there is none, or if requests failed.
+    static func rate(in output: String) -> Double? {
+        if output.contains("Non-2xx") { return nil }
+        if let match = output.firstMatch(of: /Requests\/sec:\s+([\d.]+)/) { return Double(match.1) }
+        if let match = output.firstMatch(of: /finished in [^,]+, ([\d.]+) req\/s/) {
+            // A gRPC error has the HTTP status 200 too, but no message.
+            return output.contains(" 0 failed") && !output.contains("(0) data") ? Double(match.1) : nil
+        }
+        return output.firstMatch(of: /","([\d.]+)"/).flatMap { Double($0.1) }
+    }
+
+    /// Throws if LoadGen was too slow in a row.
+    static func judge(_ rows: [ComparisonRow]) throws(LoadGenError) {
+        let slow: [String] = rows.filter { $0.ratio < ratioMin }.map { "\($0.row) (\(NumberText.fixed($0.ratio, 2)))" }
+        guard slow.isEmpty else {
+            throw .failed(
+                "LoadGen got less than 85 % of the other generator's rate, so don't quote these rows of the peers: "
+                    + slow.joined(separator: "; "))
+        }
+    }
+}
