@@ -44,14 +44,14 @@ import Testing
         #expect(trial.done.suffix(3) == [.at(875, 935), .at(1000, 1200), .at(1125, 1260)])
     }
 
-    /// Coordinated omission: each client sends nothing during the stall, so only one of its 14 writes is slow.
+    /// Coordinated omission: each client sends nothing during the stall, so only one of its 15 writes is slow.
     @Test func aClosedLoopSeesAStallOncePerClient() throws {
         let servers = try SimulatedServers(following: stalling)
         let plan = servers.closedLoop(clients: 8, warmupSeconds: 0.25, windowSeconds: 1)
         let writer = KeyValueWriter(codec: codec, keys: 0..<1000, clients: plan.clients, seed: 3)
         let service = try ClosedLoop.run(plan, writer, live: LiveCounters()).service
-        #expect(service.count == 8 * 14 && service.maximum == milliseconds(220))
-        #expect(service.cumulativeCounts(at: [milliseconds(61)]) == [8 * 13])
+        #expect(service.count == 8 * 15 && service.maximum == milliseconds(220))
+        #expect(service.cumulativeCounts(at: [milliseconds(61)]) == [8 * 14])
         #expect(service.value(at: 0.9) < milliseconds(61), "users see 160 ms")
     }
 
