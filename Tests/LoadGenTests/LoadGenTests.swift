@@ -139,6 +139,11 @@ import Testing
         #expect(!(try FreePorts.find(9, seed: 3).contains(ports[0])))
     }
 
+    /// Nobody listens yet, as when two runs start at the same moment.
+    @Test func aPortIsHandedOutOnce() throws {
+        #expect(Set(try FreePorts.find(12, seed: 5000)).isDisjoint(with: try FreePorts.find(12, seed: 5001)))
+    }
+
     @Test func childrenAreStartedWatchedAndEnded() throws {
         let log = "/tmp/loadgen-child-\(getpid()).log"
         defer { unlink(log) }

@@ -2,11 +2,16 @@
 // range could be taken by any client while its node is down, and the node could not come back.
 import Glibc
 package import LoadCore
+import Synchronization
 
 package enum FreePorts {
     private static let lowest: UInt16 = 17_000
+    /// Enough for the largest cluster, several times over. Older reservations are those of clusters that have ended.
+    private static let reservationsMax: Int = 256
+    /// The sockets that hold this process's reservations, oldest first.
+    private static let reservations: Mutex<[Int32]> = Mutex([])
 
-    /// `count` different loopback ports on which nobody listens now.
+    /// `count` different loopback ports on which nobody listens now, and which no other LoadGen has reserved.
     package static func find(_ count: Int, seed: UInt64) throws(LoadGenError) -> [UInt16] {
         let end = min(outgoingRangeStart(), 32_768)
         guard end > lowest, Int(end - lowest) > count * 4 else {
@@ -19,7 +24,7 @@ package enum FreePorts {
         var ports: [UInt16] = []
         for _ in 0..<span where ports.count < count {
             let port = lowest + UInt16(candidate)
-            if isFree(port) { ports.append(port) }
+            if isFree(port), reserve(port) { ports.append(port) }
             candidate = (candidate + 1) % span
         }
         guard ports.count == count else {
@@ -34,6 +39,33 @@ package enum FreePorts {
         var line = [CChar](repeating: 0, count: 64)
         guard fgets(&line, Int32(line.count), file) != nil else { return 32_768 }
         return UInt16(clamping: strtol(line, nil, 10))
+    }
+
+    /// Keeps other LoadGens off a port, also before its node listens and while that is down. The reservation is a name
+    /// in the abstract socket namespace: it needs no file, belongs to the network namespace, and ends with the process.
+    /// - Returns: false if the port is reserved already.
+    private static func reserve(_ port: UInt16) -> Bool {
+        let socket: Int32 = Glibc.socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        // A sandbox may forbid such sockets. The port is still free.
+        guard socket >= 0 else { return true }
+        var name: sockaddr_un = sockaddr_un()
+        name.sun_family = sa_family_t(AF_UNIX)
+        // Unsafe: the name is shorter than `sun_path`, and `bind` takes every address as a `sockaddr`.
+        withUnsafeMutableBytes(of: &name.sun_path) { $0.copyBytes(from: "\0strata-loadgen-port-\(port)".utf8) }
+        let code: Int32 = withUnsafePointer(to: &name) {
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                bind(socket, $0, socklen_t(MemoryLayout<sockaddr_un>.size)) == 0 ? 0 : errno
+            }
+        }
+        guard code == 0 else {
+            close(socket)
+            return code != EADDRINUSE
+        }
+        reservations.withLock { held in
+            held.append(socket)
+            if held.count > reservationsMax { close(held.removeFirst()) }
+        }
+        return true
     }
 
     private static func isFree(_ port: UInt16) -> Bool {
