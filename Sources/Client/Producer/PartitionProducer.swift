@@ -48,6 +48,8 @@ public final class PartitionProducer: Sendable {
         var senders: [CheckedContinuation<Void, Never>] = []
         /// The number of senders that were given room and have not submitted their batch yet.
         var reserved = 0
+        /// The address of the latest stream, until a server answers on it.
+        var silentAddress: String?
 
         var count: Int { queue.count + underWay.count }
         var isDone: Bool { isFinished && count == 0 }
@@ -210,12 +212,14 @@ public final class PartitionProducer: Sendable {
     /// Completes waiting batches whose time is up.
     private func expire() {
         let now = clock.now
+        let silent: String? = state.withLock { $0.silentAddress }
+        let hint: String = silent.map { "; its leader advertises \($0), and no answer came from there" } ?? ""
         drop({ [topic, partition] item in
             let text =
                 item.refusal.map {
                     "the leader of \(topic)-\(partition) refused the batch until it timed out: \($0)"
                 }
-                ?? "no leader of \(topic)-\(partition) took the batch in time; nothing was written"
+                ?? "no leader of \(topic)-\(partition) took the batch in time; nothing was written\(hint)"
             return ClientError(.unavailable, text)
         }) { $0.deadline <= now }
     }
@@ -246,7 +250,10 @@ extension PartitionProducer {
             if error.code != .unavailable { drop({ _ in error }) { _ in true } }
             return await pause()
         }
-        state.withLock { $0.isStreamEnding = false }
+        state.withLock { state in
+            state.isStreamEnding = false
+            state.silentAddress = address
+        }
         let begun = clock.now
         let isClean = await withTaskGroup(of: Bool?.self) { group in
             group.addTask { await self.exchange(address) }
@@ -287,6 +294,7 @@ extension PartitionProducer {
                 response in
                 if case .success = response.accepted { accepted.set() }
                 for try await message in response.messages {
+                    if !answered.isSet { self.state.withLock { $0.silentAddress = nil } }
                     answered.set()
                     self.answer(message)
                 }

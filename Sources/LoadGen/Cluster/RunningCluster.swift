@@ -84,13 +84,13 @@ package struct RunningCluster: Sendable {
     /// Asks any of the addresses who the members are, then each member about itself.
     private static func describe(_ addresses: [String]) throws(LoadGenError) -> [Member] {
         let patience = Duration.seconds(askSeconds)
-        let found = try Blocking.run { () -> [(String, NodeDetails)] in
+        let (advertised, found) = try Blocking.run { () -> ([String], [(String, NodeDetails)]) in
             var options = ClientOptions()
             options.requestTimeout = patience
             options.attemptTimeout = patience
             return try await withStrataClient(addresses, options: options) { client in
                 let members = try await client.members()
-                return await withTaskGroup(of: (String, NodeDetails)?.self) { group in
+                let answers: [(String, NodeDetails)] = await withTaskGroup(of: (String, NodeDetails)?.self) { group in
                     for member in members {
                         group.addTask {
                             (try? await client.describeNode(at: member, within: patience)).map { (member, $0) }
@@ -98,9 +98,14 @@ package struct RunningCluster: Sendable {
                     }
                     return await group.reduce(into: []) { list, answer in if let answer { list.append(answer) } }
                 }
+                return (members, answers)
             }
         }
-        guard !found.isEmpty else { throw .cluster("none of its members answers at the advertised address") }
+        guard !found.isEmpty else {
+            throw .cluster(
+                "none of its members answers at the advertised address (\(advertised.joined(separator: ", "))); "
+                    + "run where these can be reached, or change the nodes' --advertise")
+        }
         var members: [Member] = []
         for (address, details) in found.sorted(by: { $0.0 < $1.0 }) {
             var member = Member(grpc: address, details: details)
