@@ -198,8 +198,8 @@ let package = Package(
             name: "StrataClient", dependencies: ["StrataProtocol", "Records", "UserInput"] + grpc + nio + tls,
             path: "Sources/Client", swiftSettings: settings),
         .target(
-            name: "LabKit", dependencies: ["Base", "Telemetry", "UserInput", histogram], path: "Sources/LabKit",
-            swiftSettings: settings),
+            name: "LabKit", dependencies: ["Base", "BuildInfo", "Telemetry", "UserInput", histogram],
+            path: "Sources/LabKit", swiftSettings: settings),
         .target(name: "UserInput", swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
 
@@ -218,16 +218,16 @@ let package = Package(
         part(
             "PeerNetworking", in: "Server/PeerTransport",
             [
-                "Base", "Cluster", "FrontEndKit", "Raft", "ServerConfig", "StrataClient", "StrataProtocol", lifecycle,
-                logging,
+                "Base", "Cluster", "FrontEndKit", "Raft", "ServerConfig", "StrataClient", "StrataProtocol",
+                "UserInput", lifecycle, logging,
             ] + grpc + nio + tls),
         part(
             "ServerRuntime", in: "Server/Runtime",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
                 "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "ServerConfig", "Storage",
-                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", configuration, lifecycle, logging, metrics,
-                signals,
+                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput", configuration, lifecycle,
+                logging, metrics, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",

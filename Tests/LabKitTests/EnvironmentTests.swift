@@ -19,8 +19,13 @@ import Testing
         #expect(RunEnvironment.mountPoint(of: "/x", mounts: "") == nil)
     }
 
+    @Test(arguments: [nil, "/no/such/checkout"]) func withoutGitTheCommitIsThatOfTheBuild(checkout: String?) {
+        let environment = RunEnvironment.capture(dataFolder: "/", checkout: checkout, built: "df83b4e20000+")
+        #expect(environment.commit == "df83b4e20000+" && environment.shortCommit == "df83b4e")
+    }
+
     @Test func captureFillsWhatItCan() {
-        let environment = RunEnvironment.capture(dataFolder: "/", checkout: nil)
+        let environment = RunEnvironment.capture(dataFolder: "/", checkout: nil, built: nil)
         #expect(!environment.host.isEmpty)
         #expect(environment.vcpus > 0)
         #expect(environment.memoryBytes > 1 << 20)

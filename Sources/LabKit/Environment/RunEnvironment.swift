@@ -1,5 +1,6 @@
 // Where a number was measured: the machine, the kernel, the file system, the toolchain and the commit. A text field
 // that can't be found out says "unknown".
+internal import BuildInfo
 internal import Foundation
 internal import Glibc
 
@@ -25,7 +26,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     public var swift: String
     /// `release` or `debug`: how this very program was built.
     public var build: String
-    /// Full hash, or "unknown" outside a checkout.
+    /// The checkout's full hash. Outside a checkout it is ``builtCommit``, or "unknown".
     public var commit: String
     /// The git branch, or "unknown" outside a checkout.
     public var branch: String
@@ -34,6 +35,18 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
 
     /// The value of a field that could not be determined.
     public static let unknown = "unknown"
+
+    /// Twelve digits of the commit that this program was built from, with `+` if it may have later changes; nil if
+    /// unknown.
+    public static var builtCommit: String? {
+        let commit: String = String(cString: strata_build_commit())
+        return commit.isEmpty ? nil : commit
+    }
+
+    /// What `--version` prints: `strata-loadgen 0.15.0 (commit 3f9c1ab00000)`.
+    public static var version: String {
+        "strata-loadgen \(String(cString: strata_version()))" + (builtCommit.map { " (commit \($0))" } ?? "")
+    }
 
     /// True when this program was compiled without optimization: its numbers mean nothing.
     public static var isDebugBuild: Bool {
@@ -48,19 +61,23 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     /// - Parameters:
     ///   - dataFolder: an existing folder on the file system that will hold the data.
     ///   - checkout: the package's folder, when the program stands in one.
-    public static func capture(dataFolder: String, checkout: String?) -> RunEnvironment {
+    ///   - built: the commit to record if git knows none.
+    public static func capture(
+        dataFolder: String, checkout: String?, built: String? = builtCommit
+    ) -> RunEnvironment {
         let mount = mountPoint(of: dataFolder, mounts: text("/proc/self/mounts") ?? "")
         let cpuInfo = text("/proc/cpuinfo") ?? ""
         var names = utsname()
         uname(&names)
         let git = checkout.map { GitState.capture(folder: $0) }
+        let checkedOut: String? = git?.commit == unknown ? nil : git?.commit
         return RunEnvironment(
             host: string(names.nodename), kernel: string(names.release),
             cpu: field("model name", in: cpuInfo) ?? unknown, vcpus: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
             memoryBytes: UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES)))) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE)))),
             hypervisor: hypervisor(cpuInfo), fileSystem: mount?.kind ?? unknown,
             mountOptions: mount?.options ?? unknown,
-            swift: swiftVersion(), build: isDebugBuild ? "debug" : "release", commit: git?.commit ?? unknown,
+            swift: swiftVersion(), build: isDebugBuild ? "debug" : "release", commit: checkedOut ?? built ?? unknown,
             branch: git?.branch ?? unknown, dirty: git?.dirty ?? false)
     }
 

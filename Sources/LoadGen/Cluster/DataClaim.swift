@@ -14,6 +14,8 @@ package final class DataClaim {
     private static let suffix = ".loadgen-claim"
     /// First line of a claim file. A non-empty file with another first line is not ours, whatever its name.
     private static let mark = "LoadGen's data"
+    private static let remedy: String =
+        "start in a folder that you may write, on the disk to be measured: cd \"$(mktemp -d -p /var/tmp)\""
     private static let keeps = "keep"
     private static let endSeconds = 10.0
     private static let lockSeconds = 10.0
@@ -25,7 +27,8 @@ package final class DataClaim {
         do {
             try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
         } catch {
-            throw .failed("can't create \(parent): \(error); run LoadGen in a folder you may write")
+            throw .failed(
+                "can't create \(parent) for the data (\(error.localizedDescription)); \(Self.remedy)")
         }
         for line in Self.clear(parent) { StandardError.write(line + "\n") }
         path = folder + Self.suffix
@@ -47,7 +50,9 @@ package final class DataClaim {
         let deadline = MonotonicClock.now() + UInt64(lockSeconds * 1e9)
         while true {
             let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
-            guard file >= 0 else { throw .failed("can't create \(path): \(String(cString: strerror(errno)))") }
+            guard file >= 0 else {
+                throw .failed("can't create \(path): \(String(cString: strerror(errno))); \(remedy)")
+            }
             // Between open and flock, another run may have mistaken the file for a stale claim and removed it.
             if flock(file, LOCK_EX | LOCK_NB) == 0 {
                 if isSame(file, path) { return file }

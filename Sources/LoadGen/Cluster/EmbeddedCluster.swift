@@ -5,6 +5,7 @@ package import Foundation
 import Glibc
 import LabKit
 package import LoadCore
+import UserInput
 
 /// One node of the embedded cluster.
 package struct EmbeddedNode: Sendable {
@@ -191,8 +192,19 @@ package final class EmbeddedCluster {
         return links
     }
 
+    /// The server in the folder of `loadgen`, under its built or its installed name. If there is none, the path at
+    /// which it is expected.
     package static func serverPath(beside loadgen: String) -> String {
-        URL(fileURLWithPath: loadgen).deletingLastPathComponent().appendingPathComponent("Server").path
+        let expected: String = ProgramName.pair(of: .loadGen, calledAs: loadgen).server
+        let names: [String] = [expected, ProgramName.Pair.built.server, ProgramName.Pair.installed.server]
+        let own: URL = URL(fileURLWithPath: loadgen)
+        let paths: [String] = [own, own.resolvingSymlinksInPath()].flatMap { (file: URL) -> [String] in
+            names.map { file.deletingLastPathComponent().appendingPathComponent($0).path }
+        }
+        return paths.first { path in
+            var status: stat = stat()
+            return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG && access(path, X_OK) == 0
+        } ?? paths[0]
     }
 
     /// The server's binary beside LoadGen's own.
@@ -206,8 +218,11 @@ package final class EmbeddedCluster {
         let path = serverPath(beside: own)
         guard access(path, X_OK) == 0 else {
             let configuration = RunEnvironment.isDebugBuild ? "debug" : "release"
-            throw LoadGenError.cluster(
-                "there is no server at \(path); build it with: swift build -c \(configuration) --product Server")
+            let remedy: String =
+                PackageCheckout.containing(executable: own) == nil
+                ? "put both programs into one folder, or measure a running cluster with --endpoints"
+                : "build it with: swift build -c \(configuration) --product Server"
+            throw LoadGenError.cluster("there is no server at \(path); \(remedy)")
         }
         return path
     }

@@ -56,7 +56,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         let remedies = [
             "no_other_load": "find the busy process: top", "no_steal": "the host is busy: measure at another time",
             "no_memory_pressure": "end what needs so much memory",
-            "steady_processor": "the processor changes its speed: measure in turn, with LoadGen compare",
+            "steady_processor": "the processor changes its speed: measure in turn, with \(ProgramName.loadGen) compare",
         ]
         return log.checks(knowsServers: true).map { check in
             Finding(
@@ -96,7 +96,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         guard floor.minimumSeconds >= Self.syncSecondsMin else {
             return Finding(
                 verdict: .failure, check: "disk", detail: detail + ": nothing is made durable here",
-                remedy: "choose a folder on a disk: LoadGen doctor --folder DIR")
+                remedy: "choose a folder on a disk: \(ProgramName.loadGen) doctor --folder DIR")
         }
         return Finding(
             verdict: floor.p99Seconds > Self.syncSecondsMax ? .warning : .ok, check: "disk", detail: detail,

@@ -6,6 +6,7 @@ import LabCluster
 import LabKit
 import LabScenarios
 import LoadCore
+import UserInput
 
 enum LabRun {
     /// A lab command and its equivalent command line.
@@ -77,7 +78,7 @@ enum LabRun {
     private static func plans(_ stages: [Stage]) throws(LoadGenError) -> [SuitePlan] {
         var plans: [SuitePlan] = []
         for (command, line) in stages {
-            var own = try command.options.plans(command.kind, command: ["LoadGen"] + line)
+            var own = try command.options.plans(command.kind, command: [ProgramName.loadGen] + line)
             for index in own.indices { try command.adjust(&own[index]) }
             plans += own
         }

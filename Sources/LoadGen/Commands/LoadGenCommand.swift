@@ -10,7 +10,7 @@ import UserInput
 
 struct LoadGenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "LoadGen",
+        commandName: ProgramName.loadGen,
         abstract: "Measures Strata, breaks it, and looks for lost writes.",
         discussion: """
             Without arguments: three server processes on this machine, about a minute of load, three killed leaders, \
@@ -19,6 +19,7 @@ struct LoadGenCommand: ParsableCommand {
             Exit codes: 0 done · 1 failed · 2 wrong usage · 3 acknowledged data lost or wrong · 4 not valid (--strict) \
             · 99 a --threshold missed · 130 interrupted.
             """,
+        version: RunEnvironment.version,
         subcommands: [
             SuiteCommand.self, RunCommand.self, FailoverCommand.self, ChaosCommand.self, BrokerCommand.self,
             GroupsCommand.self,

@@ -6,12 +6,14 @@ import Glibc
 import LabKit
 import LoadCore
 import StorageLab
+import UserInput
 
 /// The program `LoadGen`.
 package enum LoadGenProgram {
     package static func main() {
+        ProgramName.adopt(as: .loadGen)
         if let problem = RawArguments.problem {
-            StandardError.write("LoadGen: \(problem)\n")
+            StandardError.write("\(ProgramName.loadGen): \(problem)\n")
             exit(ExitStatus.usage.rawValue)
         }
         let arguments = SingleDash.normalise(Array(CommandLine.arguments.dropFirst()), for: LoadGenCommand.self)
@@ -46,7 +48,7 @@ package enum LoadGenProgram {
         do throws(LoadGenError) {
             return try work()
         } catch {
-            StandardError.write("LoadGen: \(error)\n")
+            StandardError.write("\(ProgramName.loadGen): \(error)\n")
             return error.exitCode
         }
     }

@@ -37,7 +37,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         guard var merged = parts.first, parts.count > 1 else { throw .usage("name two runs or more") }
         guard Set(parts.map(\.run)).count == parts.count else { throw .usage("a run is named twice") }
         merged.name = name
-        merged.command = ["LoadGen"] + arguments
+        merged.command = [ProgramName.loadGen] + arguments
         merged.scenarios = []
         merged.checks = []
         merged.meeting = nil

@@ -38,7 +38,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     /// Makes what was asked for and prints the paths.
     func write() throws(LoadGenError) {
         guard runs.count <= 2 else { throw .usage("two runs can stand side by side, not \(runs.count)") }
-        guard !runs.isEmpty || !svg else { throw .usage("--svg needs a run: LoadGen report RUN --svg") }
+        guard !runs.isEmpty || !svg else { throw .usage("--svg needs a run: \(ProgramName.loadGen) report RUN --svg") }
         guard rows == nil || svg else { throw .usage("--rows chooses the rows of a figure; add --svg") }
         do {
             if runs.isEmpty { return say(try all()) }

@@ -12,7 +12,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "reproduce",
         abstract: "Prints the command that repeats a stored run, or runs it; says what is different here.",
-        discussion: "Afterwards `LoadGen compare runs OLD NEW` compares the two runs.")
+        discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.")
 
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var stored: String
@@ -33,7 +33,8 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         }
         let line = Self.command(report)
         guard run else {
-            StandardOutput.write(line.map(Self.quoted).joined(separator: " ") + "\n")
+            let typed: [String] = [ProgramName.loadGen] + line.dropFirst()
+            StandardOutput.write(typed.map(Self.quoted).joined(separator: " ") + "\n")
             return .success
         }
         let argv: [UnsafeMutablePointer<CChar>?] = ([executable] + line.dropFirst()).map { strdup($0) } + [nil]

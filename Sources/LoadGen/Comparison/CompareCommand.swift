@@ -46,12 +46,16 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
 
     /// Validates the arguments.
     package func check() throws(LoadGenError) {
-        if kind == .peers { throw .usage("other systems have a command of their own: LoadGen peers all") }
+        if kind == .peers {
+            throw .usage(
+                "other systems have a command of their own: "
+                    + "\(ProgramName.loadGen) peers all")
+        }
         let isAboutSides = kind == .commits || kind == .runs
         guard sides.count == (isAboutSides ? 2 : 0) else {
             throw .usage(
                 isAboutSides
-                    ? "\(kind.rawValue) needs two sides: LoadGen compare \(kind.rawValue) BASELINE OTHER"
+                    ? "\(kind.rawValue) needs two sides: \(ProgramName.loadGen) compare \(kind.rawValue) BASELINE OTHER"
                     : "\(kind.rawValue) has its own sides; leave out '\(sides.joined(separator: " "))'")
         }
         if kind == .runs, options.blocks != nil || options.quick || options.rows != nil || options.loadgen != nil {

@@ -70,7 +70,7 @@ package struct ClusterCommand: AsyncParsableCommand {
                         + "\(outage.isRetried ? ", which tries again" : ""): \(outage.reason)")
             }
             for name in cluster.applicants {
-                StandardOutput.write("\(name) waits to be added: Server cluster add \(name.shellWord)")
+                StandardOutput.write("\(name) waits to be added: \(ProgramName.server) cluster add \(name.shellWord)")
             }
         }
     }
@@ -146,7 +146,8 @@ package struct ClusterCommand: AsyncParsableCommand {
             StandardOutput.write(
                 count == 0
                     ? "\(to) leads that already"
-                    : "\(count) transfer\(count == 1 ? "" : "s") to \(to) under way; see Server cluster status")
+                    : "\(count) transfer\(count == 1 ? "" : "s") to \(to) under way; see "
+                        + "\(ProgramName.server) cluster status")
         }
     }
 

@@ -4,6 +4,7 @@ import ArgumentParser
 import ServerConfig
 import StrataClient
 import UnixSignals
+import UserInput
 
 extension ConsumeCommand {
     /// Prints the records of the assigned partitions, until interrupted or until `wanted` messages are printed.
@@ -57,7 +58,9 @@ extension ConsumeCommand {
             // A problem that passes at once, such as a deleted topic, is not worth a line.
             guard seconds > 2, problems.count > count, let first = problems.first else { continue }
             count = problems.count
-            StandardError.write("Server: \(first)\(count > 1 ? " (and \(count - 1) more)" : ""); still trying\n")
+            StandardError.write(
+                "\(ProgramName.server): "
+                    + "\(first)\(count > 1 ? " (and \(count - 1) more)" : ""); still trying\n")
         }
     }
 

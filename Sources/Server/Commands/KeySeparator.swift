@@ -30,6 +30,7 @@ struct KeySeparator {
     /// Nil unless there were messages, and none had the separator.
     var warning: String? {
         guard wasSought, !wasFound else { return nil }
-        return "Server: warning: no line has the separator \(TypedValue.quoted(text)), so no message has a key"
+        return "\(ProgramName.server): warning: no line has the separator "
+            + "\(TypedValue.quoted(text)), so no message has a key"
     }
 }

@@ -114,7 +114,8 @@ package struct ProduceCommand: AsyncParsableCommand {
     }
 
     private static let carriageReturnWarning: String =
-        "Server: warning: a carriage return (CR) within a line stays in its record; end lines with LF or CRLF, "
+        "\(ProgramName.server): warning: a carriage return (CR) within a line stays in its record; "
+        + "end lines with LF or CRLF, "
         + "or give --raw"
 
     /// Opens the input. Returns nil if the messages are given on the command line.

@@ -69,9 +69,13 @@ struct TimestampArgument: ExpressibleByArgument, Hashable {
         milliseconds = time
         guard Int64(TypedValue.word(argument)) != nil else { return }
         if (100_000_000..<10_000_000_000).contains(time) {
-            warning = "Server: warning: \(time) milliseconds is a time in 1970; if these are seconds, write \(time)000"
+            warning =
+                "\(ProgramName.server): warning: \(time) milliseconds is a time in 1970; if "
+                + "these are seconds, write \(time)000"
         } else if time >= 100_000_000_000_000 {
-            warning = "Server: warning: \(time) milliseconds is thousands of years ahead; is the unit a smaller one?"
+            warning =
+                "\(ProgramName.server): warning: \(time) milliseconds is thousands of years "
+                + "ahead; is the unit a smaller one?"
         }
     }
 

@@ -182,7 +182,11 @@ extension TopicsCommand {
                     ])
                 }
                 StandardOutput.write(table)
-                if !dryRun { StandardOutput.write("they move in the background; see Server topics describe") }
+                if !dryRun {
+                    StandardOutput.write(
+                        "they move in the background; see "
+                            + "\(ProgramName.server) topics describe")
+                }
             }
         }
     }

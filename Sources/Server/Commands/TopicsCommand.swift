@@ -50,7 +50,7 @@ package struct TopicsCommand: AsyncParsableCommand {
             guard partitions != 0 else { throw ValidationError("A topic has at least one partition.") }
             guard topic == nil || describe else { throw ValidationError("--topic goes with --describe.") }
             if let word = topics.first, !describe {
-                throw ValidationError("'\(word)' is not a subcommand; see Server help topics.")
+                throw ValidationError("'\(word)' is not a subcommand; see \(ProgramName.server) help topics.")
             }
         }
 

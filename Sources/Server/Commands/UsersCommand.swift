@@ -93,7 +93,7 @@ package struct UsersCommand: AsyncParsableCommand {
         func run() async throws {
             let document: UsersDocument = try await options.get("/users")
             guard !document.users.isEmpty else {
-                StandardOutput.write("there are no users; make the first with `Server users bootstrap`")
+                StandardOutput.write("there are no users; make the first with `\(ProgramName.server) users bootstrap`")
                 return
             }
             var table = TextTable(["USER", "PASSWORD", "ROLES", "TOKENS", "EXPIRES"])
@@ -196,7 +196,7 @@ package struct UsersCommand: AsyncParsableCommand {
         @OptionGroup var options: ClusterCommand.Options
         @Argument(help: "The user's name.")
         var name: String
-        @Argument(help: "The token's id, as `Server users list` shows it.")
+        @Argument(help: "The token's id, as `\(ProgramName.server) users list` shows it.")
         var id: String
         @Flag(help: forceHelp)
         var force = false

@@ -6,6 +6,7 @@ package import FileIO
 import Foundation
 import Raft
 import Synchronization
+import UserInput
 
 /// The content of `node/node.json`.
 package struct NodeIdentity: Codable, Hashable {
@@ -124,7 +125,10 @@ package final class DataFolder: Sendable {
             throw ServerError.dataFolder(path, "its disk is full; free some space, then start again")
         }
         if (try? fileSystem.exists("\(path)/\(Self.restoringName)/node")) == true {
-            throw ServerError.dataFolder(path, "Server restore has not finished in it; run that command again")
+            throw ServerError.dataFolder(
+                path,
+                "\(ProgramName.server) restore has not finished in "
+                    + "it; run that command again")
         }
         do {
             try fileSystem.createDirectory(path + "/node")

@@ -2,8 +2,8 @@
 import BuildInfo
 
 package enum StrataVersion {
-    /// The version of the features and formats; raised with each release.
-    package static let number = "0.15.0"
+    /// The version of the features and formats.
+    package static let number = String(cString: strata_version())
     /// The first twelve digits of the build's commit, with '+' if the build may have later changes; empty if unknown.
     package static let commit = String(cString: strata_build_commit())
     /// What `Server --version` prints.

@@ -8,6 +8,7 @@ import Raft
 package import ServerConfig
 package import StrataClient
 import Synchronization
+import UserInput
 
 /// Why a peer and this node don't belong together.
 struct PeerRefusalReason: Hashable, Sendable {
@@ -300,7 +301,7 @@ package final class PeerDirectory: Sendable {
         if isJoining {
             return
                 "\(member.name) waits to be added to the cluster; ask one of its members: "
-                + "Server cluster add \(member.name)"
+                + "\(ProgramName.server) cluster add \(member.name)"
         }
         let known = view.members.map(\.name)
         return "the cluster is forming: \(known.count) of \(expected) nodes have been heard of "

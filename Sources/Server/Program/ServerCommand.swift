@@ -5,10 +5,11 @@ import CommandOptions
 import Foundation
 import ServerCommands
 import ServerConfig
+import UserInput
 
 package struct ServerCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "Server",
+        commandName: ProgramName.server,
         abstract: "A replicated log broker and key-value store.",
         discussion: "Without a subcommand it runs a node. Every long option is accepted with one dash too.",
         version: StrataVersion.sentence,
@@ -23,14 +24,15 @@ package struct ServerCommand: AsyncParsableCommand {
     /// standard streams.
     @MainActor package static func main() async {
         StandardStreams.prepare()
+        ProgramName.adopt(as: .server)
         do {
             try await run(CommandLine.arguments.dropFirst())
             try StandardOutput.check()
         } catch let error as CommandError {
-            StandardError.write(line: "Server: \(error.description)")
+            StandardError.write(line: "\(ProgramName.server): \(error.description)")
             Foundation.exit(error.kind.exitStatus)
         } catch let error as ServerError {
-            StandardError.write(line: "Server: \(error.description)")
+            StandardError.write(line: "\(ProgramName.server): \(error.description)")
             Foundation.exit(1)
         } catch {
             // ArgumentParser quotes the arguments that it refuses.

@@ -6,6 +6,7 @@ import Glibc
 package import Logging
 package import ServerConfig
 import Synchronization
+import UserInput
 
 package final class FatalSignal: Sendable {
     /// How long services may take to shut down gracefully.
@@ -53,7 +54,7 @@ package final class FatalSignal: Sendable {
 
     /// Prints the error as `main()` does, and exits immediately.
     private static let endProcess: @Sendable (ServerError) -> Void = { error in
-        StandardError.write(line: "Server: \(error.description)")
+        StandardError.write(line: "\(ProgramName.server): \(error.description)")
         _exit(1)
     }
 }

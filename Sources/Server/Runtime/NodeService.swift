@@ -11,6 +11,7 @@ package import ServerConfig
 import ServiceLifecycle
 import Storage
 import StrataNode
+import UserInput
 
 package struct NodeService: Service {
     package let configuration: ServerConfiguration
@@ -73,7 +74,8 @@ package struct NodeService: Service {
 
     private func runNode() async -> ServerError? {
         if directory.cluster == nil, directory.isJoining {
-            logger.info("waiting to be added to the cluster; run: Server cluster add \(directory.member.name)")
+            logger.info(
+                "waiting to be added to the cluster; run: \(ProgramName.server) cluster add \(directory.member.name)")
         } else if directory.cluster == nil, directory.expected > 1 {
             logger.info("waiting for the other nodes", metadata: ["expected": "\(directory.expected)"])
         }

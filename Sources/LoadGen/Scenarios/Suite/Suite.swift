@@ -6,6 +6,7 @@ import Glibc
 import LabCluster
 package import LabKit
 package import LoadCore
+import UserInput
 
 /// Runs a plan against a target and fills a report.
 package final class Suite {
@@ -54,7 +55,8 @@ package final class Suite {
         let machine = report.environment
         let place = target.cluster == nil ? "running cluster" : "embedded \(plan.nodes) nodes"
         progress = Progress(
-            header: "LoadGen · \(plan.kind.rawValue) · \(place) · \(machine.build) \(machine.shortCommit)"
+            header: "\(ProgramName.loadGen) · \(plan.kind.rawValue) · \(place) · \(machine.build) "
+                + "\(machine.shortCommit)"
                 + "\(machine.dirty ? "-dirty" : "") · seed \(plan.seed)",
             scenarios: Suite.steps(plan, target), style: plan.progress)
     }

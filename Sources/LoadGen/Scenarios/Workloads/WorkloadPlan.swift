@@ -143,7 +143,7 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(
         help: """
             For generators on several machines: a name for this run and how many there are, monday/4. They begin \
-            together; LoadGen merge makes one run of theirs.
+            together; \(ProgramName.loadGen) merge makes one run of theirs.
             """)
     var meet: String?
 

@@ -2,13 +2,15 @@
 package import ArgumentParser
 import PosixIO
 import ServerConfig
+import UserInput
 
 package struct BackupCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Copies a whole cluster into a folder, while it serves.",
         discussion: """
             The copy has everything that was acknowledged before the command was started: topics with their settings, \
-            records and producers, consumer groups with their offsets, keys and sessions. Server restore makes a new \
+            records and producers, consumer groups with their offsets, keys and sessions. \
+            \(ProgramName.server) restore makes a new \
             cluster of it.
             """)
 

@@ -6,6 +6,7 @@ import Foundation
 import Raft
 import ServerConfig
 import StrataNode
+import UserInput
 
 /// The content of `backup.json`; see Docs/Formats/backup.md.
 struct BackupManifest: ChecksummedDocument, Hashable {
@@ -73,7 +74,9 @@ struct BackupFolder {
     /// - Throws: `CommandError`, one sentence, when anything is missing, altered or of a newer version.
     func checked() throws -> BackupManifest {
         guard try fileSystem.exists(path) else {
-            throw CommandError.failed("there is no folder \(path); give the one that Server backup has written")
+            throw CommandError.failed(
+                "there is no folder \(path); give the one that "
+                    + "\(ProgramName.server) backup has written")
         }
         guard let bytes = try fileSystem.readFile("\(path)/\(Self.manifestName)") else {
             throw CommandError.failed(

@@ -8,6 +8,7 @@ import ServerConfig
 import StrataClient
 import StrataNode
 import Synchronization
+import UserInput
 
 final class ClusterCopy {
     /// How long the copy of a group is retried after all nodes have failed once.
@@ -67,7 +68,8 @@ final class ClusterCopy {
             guard failures.contains(where: { $0.code == .unavailable }), rounds < Self.roundsMin || .now < end else {
                 let reasons = failures.map(\.description).joined(separator: "; ")
                 throw CommandError.failed(
-                    "\(part.name) could not be copied, so there is no backup: \(reasons); see Server cluster status")
+                    "\(part.name) could not be copied, so there is no backup: \(reasons); see "
+                        + "\(ProgramName.server) cluster status")
             }
             try await Task.sleep(for: Self.pause)
             if part != .controller {

@@ -5,15 +5,17 @@ import Cluster
 import PosixIO
 import ServerConfig
 import StrataNode
+import UserInput
 
 package struct RecoverCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "recover", abstract: "UNSAFE: goes on with one survivor after a majority was lost for good.",
         discussion: """
             Writes that were acknowledged can be missing afterwards: all that this node had not received, and all \
-            records of partitions of which it has no replica. Choose the survivor that has most (Server cluster \
+            records of partitions of which it has no replica. Choose the survivor that has most \
+            (\(ProgramName.server) cluster \
             status, BEHIND), stop all nodes, and never start another of the old members again with its folder. A \
-            backup that is new enough is better: see Server restore.
+            backup that is new enough is better: see \(ProgramName.server) restore.
             """)
 
     @Option(help: "The survivor's data folder; the node must not be running.")

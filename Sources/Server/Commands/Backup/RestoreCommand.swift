@@ -10,6 +10,7 @@ import PosixIO
 import ServerConfig
 import Storage
 import StrataNode
+import UserInput
 
 package struct RestoreCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -19,7 +20,7 @@ package struct RestoreCommand: ParsableCommand {
             topics get their replicas back as members are added.
             """)
 
-    @Argument(help: "The folder that Server backup has written.")
+    @Argument(help: "The folder that \(ProgramName.server) backup has written.")
     var backup: String
 
     @Option(help: "The data folder to make; it must be empty or not exist.")
@@ -53,7 +54,9 @@ package struct RestoreCommand: ParsableCommand {
 
     /// Says how to start the node.
     private func advice(_ manifest: BackupManifest, hasUsers: Bool, address: ListenAddress) -> String {
-        var line = "Server --id \(id.shellWord) --address \(address.description.shellWord) --data \(data.shellWord)"
+        var line =
+            "\(ProgramName.server) --id \(id.shellWord) --address "
+            + "\(address.description.shellWord) --data \(data.shellWord)"
         if manifest.groups.contains(where: { $0.format == StorageEngineKind.hashlog.rawValue }) {
             line += " --engine hashlog"
         }

@@ -224,7 +224,8 @@ struct StorageRepairCommand: ParsableCommand {
         throw CommandError.failed(
             "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node and it is "
                 + "rebuilt from the others; if they have lost it too, restore one of them from a backup; if a "
-                + "partition's other replicas never caught up, give it to this node alone with Server topics "
+                + "partition's other replicas never caught up, give it to this node alone with "
+                + "\(ProgramName.server) topics "
                 + "reassign first")
     }
 

@@ -78,7 +78,10 @@ package final class BootstrapToken: Service {
             let token = if let given { try Self.read(given) } else { try ownToken() }
             state.withLock { $0.digest = Array(SHA256.hash(data: token)) }
             logger.notice(
-                "the cluster has no administrator yet; run `Server users bootstrap` with the token in this file",
+                """
+                the cluster has no administrator yet; run `\(ProgramName.server) users bootstrap` with the token in \
+                this file
+                """,
                 metadata: ["file": file])
         } catch {
             guard !state.withLock({ exchange(&$0.hasWarned, with: true) }) else { return true }
