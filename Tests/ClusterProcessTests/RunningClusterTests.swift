@@ -55,6 +55,22 @@ extension ProcessTests {
             #expect(after.topics == before.topics)
         }
 
+        /// A node with `--peers` has no RESP listener unless it is given one.
+        @Test(arguments: ["run kv_f --keys 200", "run kv_a --keys 200 --rate 200"])
+        func keysGoOverGRPCWhereThereIsNoRESP(command: String) throws {
+            let cluster = try TestCluster()
+            for node in cluster.nodes { node.hasRESP = false }
+            try cluster.start()
+            let before = try contents(of: cluster)
+            let run = try loadGen(
+                "\(command) --clients 8 --warmup 0 --duration 0.5 --no-write --endpoints :\(cluster.nodes[0].grpc)",
+                in: cluster)
+            #expect(run.status == 0 && run.output.contains("over gRPC"), "\(run.output)\(run.errors)")
+            #expect(run.output.contains("200 keys and 0 records read back"), "\(run.output)")
+            #expect(run.output.contains(": 0 lost, 0 corrupt"), "\(run.output)")
+            try eventually("the keys are removed") { try contents(of: cluster) == before }
+        }
+
         @Test func anInterruptedRunCleansUp() throws {
             let cluster = try TestCluster(size: 1)
             try cluster.start()

@@ -109,6 +109,31 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
         }
     }
 
+    @Test func theConclusionNamesBothSidesAndAChoice() throws {
+        var result = try twoRows()
+        #expect(
+            result.conclusion == "Against posix, uring is 2.0× faster for “fast <1>”; the same for “equal”. "
+                + "Choose uring: it is ahead, and worse in no row.")
+        #expect(ComparisonText.markdown(result).hasSuffix(result.conclusion + "\n"))
+        #expect(ComparisonPage.render(result).contains("<h1>Compared: uring against posix</h1>"))
+        (result.rows[1].verdict, result.rows[1].ratio) = (.worse, 0.8)
+        #expect(result.conclusion.contains("1.3× slower for “equal”. Choose uring if"))
+        result.rows[0].verdict = .unclear
+        #expect(!result.conclusion.contains("faster") && result.conclusion.contains("Choose posix"))
+        for index in result.rows.indices { result.rows[index].verdict = .none }
+        #expect(result.conclusion.hasSuffix("more --blocks.") && !result.conclusion.contains("×"))
+    }
+
+    @Test func theQuickTourOfBackendsIsShort() throws {
+        let quick = try command("backends", "--quick")
+        let measurements = try quick.measurements()
+        #expect(Set(measurements.map(\.name)) == Measurement.tour)
+        let works = measurements.map { $0.work(ComparisonKind.backends.sides(executable: ""), .quick) }
+        let blocks = quick.options.blockCount(rows: works.flatMap(\.rows).count)
+        #expect(try #require(ComparisonRun(works, blocks: blocks, seed: 1, data: "").secondsLeft) < 120)
+        #expect(try command("backends", "--quick", "--rows", "server").measurements().count == 2)
+    }
+
     @Test func theResultIsReadable() throws {
         let result = try twoRows()
         #expect(result.rows.map(\.verdict) == [.better, .same])

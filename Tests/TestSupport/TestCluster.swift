@@ -12,6 +12,8 @@ package final class TestNode {
     package let http: Int
     package let resp: Int
     package let folder: String
+    /// Whether the node is given its RESP port. Without it, a node with peers has no such listener.
+    package var hasRESP = true
     package var peers: [Int] = []
     package var extraArguments: [String] = []
     package var environment: [String: String] = [:]
@@ -31,10 +33,9 @@ package final class TestNode {
     }
 
     package var arguments: [String] {
-        var arguments = [
-            "--id", name, "--address", ":\(grpc)", "--http", ":\(http)", "--resp", ":\(resp)", "--data",
-            "\(folder)/\(name)",
-        ]
+        var arguments = ["--id", name, "--address", ":\(grpc)", "--http", ":\(http)"]
+        if hasRESP { arguments += ["--resp", ":\(resp)"] }
+        arguments += ["--data", "\(folder)/\(name)"]
         if !peers.isEmpty { arguments += ["--peers", peers.map { ":\($0)" }.joined(separator: ",")] }
         return arguments + extraArguments
     }

@@ -107,9 +107,10 @@ public enum Page {
         return text + "</table></div>\n"
     }
 
-    /// A figure with its caption.
-    public static func figure(_ drawing: Drawing, _ caption: String) -> String {
-        "<figure>\(drawing.inline)<figcaption>\(escaped(caption))</figcaption></figure>\n"
+    /// A figure with its caption below it, and its title above.
+    public static func figure(_ drawing: Drawing, _ caption: String, title: String? = nil) -> String {
+        let heading: String = title.map { "<h3>\(escaped($0))</h3>" } ?? ""
+        return "<figure>\(heading)\(drawing.inline)<figcaption>\(escaped(caption))</figcaption></figure>\n"
     }
 
     private static let layout = """
@@ -119,6 +120,14 @@ public enum Page {
         a { color: var(--c1); }
         p { color: var(--faint); max-width: 60em; margin: .4em 0; } code { font-size: .9em; }
         .summary { color: var(--ink); font-size: 1.15em; }
+        .verdict.conclusion { border-color: var(--c1); font-size: 1.1em; }
+        h3 { font-size: 1em; margin: 0 0 .3em; }
+        .headline { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 15em), 1fr)); gap: .8em;
+          margin: 1em 0; } .headline section { border: 1px solid var(--rule); border-radius: .4em; padding: .7em .9em;
+          display: flex; flex-direction: column; } .headline h2 { font-size: 1em; margin: 0; }
+        .headline b { font-size: 1.9em; line-height: 1.3; white-space: nowrap; }
+        .headline p { font-size: 14px; margin: 0 0 .3em; }
+        .headline .floor { font-size: 13px; margin: auto 0 0; padding-top: .4em; border-top: 1px solid var(--rule); }
         .verdict { border-left: .35em solid var(--better); padding: .5em .9em; background: var(--band); margin: 1em 0; }
         .verdict.bad { border-color: var(--worse); } .verdict strong { font-size: 1.3em; } .verdict p { margin: 0; }
         pre { font-size: 12px; overflow-x: auto; } summary { color: var(--faint); cursor: pointer; }

@@ -1,5 +1,5 @@
-// What is printed when a run ends: the verdict, where it was measured, one line per scenario, the faults, the check of
-// the data. Plain text, so that it can be pasted into a note.
+// What is printed when a run ends: the headline figures and the verdict; then where it was measured, one line per
+// scenario, the faults, the check of the data. Plain text, so that it can be pasted into a note.
 import Base
 
 /// The closing text of a run.
@@ -7,9 +7,29 @@ public enum ConsoleReport {
     /// If there are more trials, only the worst are listed; run.json has all.
     private static let trialsShownMax = 10
 
-    /// Returns the closing text, followed by the paths in `files`.
+    /// Returns the headline figures, and the verdict with its reason in one line.
+    ///
+    /// Headings are capitalised, so that a script that looks for a scenario's row finds only that row.
+    public static func summary(_ report: RunReport) -> String {
+        var table: TextTable = TextTable(["", "", "", "target", "", "this machine's floor"], rightAligned: [1])
+        for (subject, figures) in report.headline {
+            if figures.isEmpty { table.add([subject, "–", "not measured"]) }
+            for (index, figure) in figures.enumerated() {
+                let (number, unit): (String, String) = figure.valueText
+                let note: String = subject == "Skip list" || figure.note.isEmpty ? "" : ", " + figure.note
+                table.add([
+                    index == 0 ? subject : "", number, unit + note, figure.targetText, figure.met ? "met" : "missed",
+                    figure.floorText ?? "–",
+                ])
+            }
+        }
+        let figures: String = report.headline.isEmpty ? "" : "\n" + text(of: table)
+        return figures + "\n" + RunVerdict(report).sentence.printable + "\n"
+    }
+
+    /// Returns the whole closing text, followed by the paths in `files`.
     public static func render(_ report: RunReport, files: [String]) -> String {
-        var text = "\n" + verdict(report) + "\n" + surroundings(report) + "\n\n"
+        var text = summary(report) + "\n" + verdict(report) + "\n" + surroundings(report) + "\n\n"
         text += scenarios(report) + details(report)
         text += "\n" + caveats(report)
         if !files.isEmpty {

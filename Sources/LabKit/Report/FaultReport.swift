@@ -2,6 +2,18 @@
 
 /// Trials of one kind of fault under load.
 public struct FailoverResult: Codable, Hashable, Sendable {
+    /// The writes that were acknowledged around one fault. Times are seconds since the fault, negative before it.
+    public struct Timeline: Codable, Hashable, Sendable {
+        /// The start of the first step.
+        public var fromSeconds: Double
+        /// The length of each step, at least a millisecond.
+        public var stepSeconds: Double
+        /// The start of the trial's gap.
+        public var gapFromSeconds: Double
+        /// The number of writes that were acknowledged in each step.
+        public var acknowledged: [Int]
+    }
+
     /// One injected fault and the recovery from it.
     public struct Trial: Codable, Hashable, Sendable {
         /// The number of the trial.
@@ -30,6 +42,8 @@ public struct FailoverResult: Codable, Hashable, Sendable {
         public var elections: UInt64?
         /// The outcomes of the trial's operations.
         public var counts: OperationCounts
+        /// The writes around the fault; nil in runs of older versions.
+        public var timeline: Timeline?
 
         /// The phases between the fault and the first answer; nil if no new leader was seen in that time.
         ///

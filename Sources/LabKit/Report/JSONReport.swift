@@ -3,18 +3,20 @@ internal import Foundation
 
 /// Encoding and decoding of run.json.
 public enum JSONReport {
-    /// The report plus `valid`, which readers should not have to work out.
+    /// The report plus `valid`, `verdict` and `headline`, which readers should not have to work out.
     private struct Envelope: Encodable {
         var report: RunReport
 
         private enum Key: String, CodingKey {
-            case valid
+            case valid, verdict, headline
         }
 
         func encode(to encoder: any Encoder) throws {
             try report.encode(to: encoder)
             var fields = encoder.container(keyedBy: Key.self)
             try fields.encode(report.valid, forKey: .valid)
+            try fields.encode(RunVerdict(report).sentence, forKey: .verdict)
+            try fields.encode(HeadlineFigure.all(of: report), forKey: .headline)
         }
     }
 

@@ -7,6 +7,7 @@ public enum MarkdownReport {
     public static func render(_ report: RunReport) -> String {
         var text = "# \(escaped(report.run))\n\n**\(ConsoleReport.word(for: report))**: "
         text += "\(report.checks.count(where: \.passed)) of \(report.checks.count) checks passed\n\n"
+        if !report.headline.isEmpty { text += block(ConsoleReport.summary(report)) }
         if let failure = report.failure { text += block(failure) }
         text += list(ConsoleReport.surroundings(report))
         if !report.scenarios.isEmpty {

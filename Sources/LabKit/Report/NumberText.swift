@@ -19,6 +19,15 @@ public enum NumberText {
         return value >= 10 ? grouped(whole) : fixed(value, 1)
     }
 
+    /// A count with its noun: `1 client`, `64 clients`.
+    public static func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
+
+    /// An estimated duration, no more exact than an estimate is: `25 s`, `3 min`, `1.5 h`.
+    public static func roughly(seconds: Double) -> String {
+        if seconds < 88 { return fixed(max(5, (seconds / 5).rounded() * 5), 0) + " s" }
+        return seconds < 5400 ? fixed((seconds / 60).rounded(.up), 0) + " min" : fixed(seconds / 3600, 1) + " h"
+    }
+
     /// Seconds as milliseconds: `0.115`, `4.92`, `391`.
     public static func milliseconds(_ seconds: Double?) -> String {
         guard let seconds, seconds.isFinite else { return "–" }

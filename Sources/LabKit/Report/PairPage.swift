@@ -34,7 +34,9 @@ public enum PairPage {
     }
 
     private static func named(_ name: String, _ figure: RunFigure) -> RunFigure {
-        RunFigure(name: figure.name, drawing: figure.drawing, caption: "\(name), \(figure.caption)")
+        RunFigure(
+            name: figure.name, title: "\(name): \(figure.title)", drawing: figure.drawing,
+            caption: "\(name), \(figure.caption)")
     }
 
     /// Pairs of figures, scenario by scenario.
@@ -52,7 +54,7 @@ public enum PairPage {
                 pairs.append(named(name, figure))
             }
         }
-        let whole = [RunFigures.latencies, RunFigures.curve, RunFigures.failover].flatMap { draw in
+        let whole = [RunFigures.latencies, RunFigures.curve, RunFigures.gap, RunFigures.failover].flatMap { draw in
             zip(["A", "B"], runs).compactMap { name, run in draw(run).map { named(name, $0) } }
         }
         guard !pairs.isEmpty || !whole.isEmpty else { return "" }

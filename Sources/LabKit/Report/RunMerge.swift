@@ -217,7 +217,8 @@ public enum RunMerge {
             let courses = all.compactMap { series in
                 series.scenarios.first { $0.scenario == scenario.scenario }?.points
             }
-            var course = ScenarioSeries(scenario: scenario.scenario, loop: scenario.loop)
+            var course = ScenarioSeries(
+                scenario: scenario.scenario, loop: scenario.loop, stepSeconds: scenario.stepSeconds)
             for index in 0..<(courses.map(\.count).min() ?? 0) { course.append(point(courses.map { $0[index] })) }
             merged.scenarios.append(course)
         }

@@ -1,31 +1,33 @@
-// report.html: a run for people. The verdict comes first, as no figure of an invalid run counts; then the numbers, the
-// faults, the course of each scenario, and where all this was measured. A figure is drawn from run.json alone.
+// report.html: a run for people. The headline figures and the verdict come first; then the faults, all numbers, the
+// course of each scenario, and where all this was measured. A figure is drawn from run.json alone.
+import Base
 
 /// Rendering of report.html.
 public enum RunPage {
     /// Returns the run as a self-contained HTML page.
     public static func render(_ report: RunReport) -> String {
         var text = "<h1>\(Page.escaped(report.name ?? report.suite)) · \(Page.escaped(report.started.day))</h1>\n"
-        text += verdict(report)
+        text += headline(report) + verdict(report)
         text += "<p>\(Page.escaped(machine(report)))</p>\n"
-        if !report.scenarios.isEmpty { text += "<h2>Results</h2>\n" + scenarios(report) }
-        text += figures(
-            [RunFigures.latencies(report), RunFigures.curve(report), RunFigures.failover(report)].compactMap(\.self))
         text += faults(report)
+        if !report.scenarios.isEmpty { text += "<h2>Results</h2>\n" + scenarios(report) }
+        text += figures([RunFigures.latencies(report), RunFigures.curve(report)].compactMap(\.self))
         let course = RunFigures.scenarios(report)
         if !course.isEmpty {
             text += "<h2>Over time</h2>\n<p>Each figure is one scenario, warm-up included: operations per second, and "
-            text += "all latencies of each second (the darker, the larger its share). Orange bands: a fault was on. "
+            text += "all latencies of each interval (the darker, the larger its share). Orange bands: a fault was on. "
             text += "Orange dots: operations failed.</p>\n" + figures(course)
         }
         if let processes = RunFigures.processes(report) { text += "<h2>Resources</h2>\n" + figures([processes]) }
-        text += "<h2>Checks</h2>\n" + checks(report) + "<h2>Environment</h2>\n" + environment(report)
+        text += "<h2>Checks</h2>\n" + readBack(report) + checks(report)
+        text += "<h2>Environment</h2>\n" + environment(report)
         return Page.html(title: "\(report.run): \(word(report))", body: text)
     }
 
     static func figures(_ figures: [RunFigure]) -> String {
         guard !figures.isEmpty else { return "" }
-        return "<div class=\"figures\">\n" + figures.map { Page.figure($0.drawing, $0.caption) }.joined() + "</div>\n"
+        let all: [String] = figures.map { Page.figure($0.drawing, $0.caption, title: $0.title) }
+        return "<div class=\"figures\">\n" + all.joined() + "</div>\n"
     }
 
     /// One or two words for a run.
@@ -35,40 +37,58 @@ public enum RunPage {
         return report.valid ? "valid" : "not valid"
     }
 
+    private static func headline(_ report: RunReport) -> String {
+        let cards: [String] = report.headline.map { subject, figures in
+            var text: String = "<section><h2>\(subject)</h2>"
+            guard let first = figures.first else { return text + "<p>not measured</p></section>\n" }
+            for figure in figures {
+                let (number, unit): (String, String) = figure.valueText
+                let style: String = !report.valid ? "unclear" : figure.met ? "better" : "worse"
+                text += "<div><b>\(number)</b> \(unit)</div><p>target \(Page.escaped(figure.targetText)): "
+                text += "<span class=\"\(style)\">\(figure.met ? "met" : "missed")</span></p>"
+            }
+            text += "<p>\(Page.escaped(first.note))</p>"
+            if let floor = first.floorText { text += "<p class=\"floor\">floor \(Page.escaped(floor))</p>" }
+            return text + "</section>\n"
+        }
+        return cards.isEmpty ? "" : "<div class=\"headline\">\n" + cards.joined() + "</div>\n"
+    }
+
     static func verdict(_ report: RunReport) -> String {
-        let passed = report.checks.count(where: \.passed)
-        let word = word(report)
-        var text = "<div class=\"verdict\(report.valid ? "" : " bad")\"><strong>"
-        text +=
-            "\(word.prefix(1).uppercased())\(word.dropFirst())</strong> · \(passed) of \(report.checks.count) checks "
-        text += "passed · \(NumberText.fixed(report.seconds, 0)) s"
-        if let failure = report.failure { text += self.failure(failure) }
-        for check in report.checks where !check.passed {
-            let effect = check.voidsRun ? "voids the run" : "a warning"
+        let verdict: RunVerdict = RunVerdict(report)
+        var text: String = "<div class=\"verdict\(report.valid ? "" : " bad")\"><strong>\(verdict.word)</strong> · "
+        text += Page.escaped(verdict.reason)
+        if let failure = report.failure { text += logs(failure) }
+        let failed: [Check] = report.checks.filter { !$0.passed }
+        guard !failed.isEmpty else { return text + "</div>\n" }
+        text += "<details><summary>\(failed.count) of \(report.checks.count) checks did not pass</summary>"
+        for check in failed {
+            let effect: String = check.voidsRun ? "voids the run" : "a warning"
             text += "<p>\(Page.escaped("\(check.check): \(check.detail)")) (\(effect))</p>"
         }
-        if let verification = report.verification {
-            let count = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
-            text += "<p>\(count) acknowledged writes read back\(verification.afterRestart ? " after a restart" : ""): "
-            text += "\(verification.lost) lost, \(verification.corrupt) corrupt, "
-            text += "\(verification.recordsDuplicated) duplicated</p>"
-        }
-        return text + "</div>\n"
+        return text + "</details></div>\n"
+    }
+
+    private static func readBack(_ report: RunReport) -> String {
+        guard let verification = report.verification else { return "" }
+        let count: String = NumberText.grouped(verification.keysChecked &+ verification.recordsChecked)
+        return "<p>\(count) acknowledged writes read back\(verification.afterRestart ? " after a restart" : ""): "
+            + "\(verification.lost) lost, \(verification.corrupt) corrupt, "
+            + "\(verification.recordsDuplicated) duplicated</p>\n"
     }
 
     /// The first line of `text` is the error message; the rest is the servers' logs.
-    private static func failure(_ text: String) -> String {
-        let lines = text.split(separator: "\n", maxSplits: 1)
-        let sentence = "<p>\(Page.escaped(String(lines.first ?? "")))</p>"
-        guard lines.count > 1 else { return sentence }
-        return sentence + "<details><summary>Logs</summary><pre>\(Page.escaped(String(lines[1])))</pre></details>"
+    private static func logs(_ text: String) -> String {
+        let name: String = text.contains("\n") ? "Logs" : "Error"
+        return "<details><summary>\(name)</summary><pre>\(Page.escaped(text))</pre></details>"
     }
 
     static func machine(_ report: RunReport) -> String {
         let (machine, identity) = (report.environment, report.identity)
         let change = machine.dirty ? " with changes" : ""
         return "\(machine.cpu), \(machine.vcpus) vCPU, Linux \(machine.kernel), \(machine.fileSystem) · "
-            + "\(report.nodes) nodes, \(identity.topology) · disk \(identity.backend), allocator \(identity.allocator),"
+            + "\(NumberText.counted(report.nodes, "node")), \(identity.topology) · disk \(identity.backend), "
+            + "allocator \(identity.allocator),"
             + " \(identity.durability), peers by \(identity.transport) · commit \(machine.shortCommit)\(change)"
     }
 
@@ -84,7 +104,7 @@ public enum RunPage {
             let quantiles = [0.5, 0.99, 0.999, 1].map { NumberText.milliseconds(latency?.value(at: $0)) }
             let loop =
                 result.offeredPerSecond.map { "open \(NumberText.rate($0))/s" }
-                ?? (result.loop == .closed ? "closed, \(result.clients) clients" : "in process")
+                ?? (result.loop == .closed ? "closed, \(result.clientsText)" : "in process")
             let clock = result.clock ?? "–"
             let failed = result.counts.error &+ result.counts.unknown
             let tail = [NumberText.grouped(failed)] + OperationCost.cells(result.cost)
@@ -102,10 +122,12 @@ public enum RunPage {
         var text = ""
         if let failover = report.failover {
             let gaps = failover.gaps
+            text += "<h2>Failover</h2>\n"
             text +=
                 "<p>Time without an acknowledged write, \(failover.trials.count) × \(Page.escaped(failover.fault)): "
             text += "median \(NumberText.milliseconds(gaps.median)) ms, "
             text += "longest \(NumberText.milliseconds(gaps.maximum)) ms.</p>\n"
+            text += figures([RunFigures.gap(report), RunFigures.failover(report)].compactMap(\.self))
         }
         guard let kinds = report.chaos?.unavailability, !kinds.isEmpty else { return text }
         let columns: [Page.Column] = [
@@ -142,7 +164,7 @@ public enum RunPage {
         let machine = report.environment
         let memory = NumberText.fixed(Double(machine.memoryBytes) / 1_073_741_824, 0)
         var facts: [(String, String)] = [
-            ("run", report.run), ("started", report.started),
+            ("run", report.run), ("started", "\(report.started), for \(NumberText.fixed(report.seconds, 0)) s"),
             ("machine", "\(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, \(memory) GiB"),
             ("hypervisor", machine.hypervisor), ("kernel", machine.kernel),
             ("file system", "\(machine.fileSystem), \(machine.mountOptions)"),
@@ -159,7 +181,7 @@ public enum RunPage {
         var command = report.command
         let hasSeed = command.contains { $0 == "--seed" || $0.starts(with: "--seed=") }
         if !hasSeed { command += ["--seed", "\(report.seed)"] }
-        facts.append(("once more", command.joined(separator: " ")))
+        facts.append(("once more", command.map(\.shellWord).joined(separator: " ")))
         let rows = facts.map { "<dt>\(Page.escaped($0.0))</dt><dd>\(Page.escaped($0.1))</dd>\n" }
         return "<dl>\n" + rows.joined() + "</dl>\n"
     }

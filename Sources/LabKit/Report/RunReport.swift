@@ -278,6 +278,10 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     public var service: LatencySummary?
     /// What an operation cost the servers; nil when unknown, and in runs of older versions.
     public var cost: OperationCost?
+    /// `RESP` or `gRPC` for the suite's writes of keys; nil for other scenarios, and in runs of older versions.
+    public var frontEnd: String?
+
+    var clientsText: String { NumberText.counted(clients, "client") }
 
     /// Creates a result without latencies or costs.
     public init(

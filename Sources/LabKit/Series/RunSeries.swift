@@ -55,20 +55,28 @@ public struct ScenarioSeries: Codable, Hashable, Sendable {
     /// The scenario's loop; nil if only its result records it. Latencies count from the due time in an open loop,
     /// otherwise from the send.
     public var loop: ScenarioResult.Loop?
+    /// The planned length of an interval; nil for one second.
+    public var stepSeconds: Double?
     /// The intervals, oldest first.
     public private(set) var points: [ScenarioPoint] = []
 
     /// Creates an empty series for a scenario.
-    public init(scenario: String, loop: ScenarioResult.Loop? = nil) {
+    public init(scenario: String, loop: ScenarioResult.Loop? = nil, stepSeconds: Double? = nil) {
         self.scenario = scenario
         self.loop = loop
+        self.stepSeconds = stepSeconds
     }
 
-    /// Adds the newest interval. It is merged into the previous one if it is shorter than 0.25 s, or if the previous
-    /// one is still shorter than the others.
+    /// The length of an interval that gives a scenario of `seconds` twenty points or more, but at least 50 ms.
+    public static func step(forSeconds seconds: Double) -> Double {
+        [1, 0.5, 0.2, 0.1].first { seconds / $0 >= 20 } ?? 0.05
+    }
+
+    /// Adds the newest interval. It is merged into the previous one if it is shorter than a quarter of a step, or if
+    /// the previous one is still shorter than the others.
     public mutating func append(_ point: ScenarioPoint) {
         let step = RunSeries.step(points.count, points.prefix(RunSeries.stepPoints).map(\.seconds))
-        if let last = points.last, point.seconds < 0.25 || last.seconds + point.seconds / 2 < step {
+        if let last = points.last, point.seconds < (stepSeconds ?? 1) / 4 || last.seconds + point.seconds / 2 < step {
             points[points.count - 1] = last.joined(with: point)
         } else {
             points.append(point)

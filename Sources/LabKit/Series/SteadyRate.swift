@@ -2,10 +2,23 @@
 // of one window doesn't predict later windows.
 
 extension RunSeries {
-    /// The minimum number of intervals after the warm-up that a trend needs.
+    /// The minimum number of seconds after the warm-up that a trend needs.
     private static let pointsMin = 5
     /// The tolerated drift over the whole window, up or down, as a share of the median rate.
     private static let driftShareMax = 0.1
+
+    /// The rates of intervals of about a second or more. Shorter ones show bursts, not a trend.
+    private static func bySecond(_ points: [ScenarioPoint]) -> [Double] {
+        var rates: [Double] = []
+        var (ok, seconds): (Double, Double) = (0, 0)
+        for point in points {
+            (ok, seconds) = (ok + Double(point.ok), seconds + point.seconds)
+            guard seconds >= 0.9 else { continue }
+            rates.append(ok / seconds)
+            (ok, seconds) = (0, 0)
+        }
+        return rates
+    }
 
     /// Checks the rates of closed and open loops for drift.
     /// - Parameters:
@@ -18,7 +31,7 @@ extension RunSeries {
             guard let course = self.scenarios.last(where: { $0.scenario == result.scenario }),
                 let start = course.points.first?.fromSeconds
             else { continue }
-            let rates = course.points.filter { $0.fromSeconds >= start + warmupSeconds }.map(\.perSecond)
+            let rates = Self.bySecond(course.points.filter { $0.fromSeconds >= start + warmupSeconds })
             guard rates.count >= Self.pointsMin, let drift = Drift(rates), drift.level > 0 else { continue }
             let share = drift.growth / drift.level
             if abs(share) >= abs(worst?.share ?? 0) { worst = (result.scenario, share) }

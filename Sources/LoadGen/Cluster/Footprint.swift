@@ -61,6 +61,7 @@ package final class Footprint: Sendable {
     private static let silence = ClientOptions().requestTimeout + .seconds(5)
     /// Time limit for deleting a run's keys.
     static let removeSeconds = 120.0
+    private static let deletesInFlight: Int = 256
 
     /// Starts this run's heartbeat and removes the data of dead runs. Blocks the main thread.
     package init(in cluster: RunningCluster, tag: String, say: (String) -> Void) throws(LoadGenError) {
@@ -104,7 +105,9 @@ package final class Footprint: Sendable {
     }
 
     /// Removes this run's topics, groups and recorded keys, also when the user has asked it to stop.
-    package func remove() throws(LoadGenError) {
+    /// - Parameter written: the numbers of all keys that the run may have written, if it knows them. Without RESP,
+    ///   keys are deleted one by one, and this saves the requests for the others.
+    package func remove(only written: [UInt32]? = nil) throws(LoadGenError) {
         let (keys, heartbeating) = state.withLock { state in
             state.isOver = true
             return (state.keys, state.heartbeating)
@@ -112,7 +115,7 @@ package final class Footprint: Sendable {
         defer { try? Blocking.run { [client] in await client.close() } }
         // A late heartbeat would recreate the key.
         try Blocking.run { await heartbeating?.value }
-        try remove(tag, keys)
+        try remove(tag, keys, only: written)
     }
 
     private func writeHeartbeat() throws(LoadGenError) {
@@ -157,8 +160,31 @@ package final class Footprint: Sendable {
         return heartbeats
     }
 
-    private func remove(_ tag: String, _ keys: Keys) throws(LoadGenError) {
-        if let number = UInt32(tag, radix: 16), !keys.ranges.isEmpty, !cluster.respEndpoints.isEmpty {
+    /// Deletes keys over gRPC, which has no request for several.
+    private func delete(tag: UInt32, numbers: some RandomAccessCollection<UInt32> & Sendable) throws(LoadGenError) {
+        let deadline: UInt64 = MonotonicClock.now() + UInt64(Self.removeSeconds * 1e9)
+        try Blocking.run { [client] in
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for (index, number) in numbers.enumerated() {
+                    if index >= Self.deletesInFlight { try await group.next() }
+                    guard MonotonicClock.now() < deadline else { throw LoadGenError.cluster("too many keys") }
+                    var key: [UInt8] = [UInt8](repeating: 0, count: KeyValueCodec.keyBytes)
+                    key.withUnsafeMutableBytes { KeyValueCodec.writeKey(number, tag: tag, into: $0) }
+                    group.addTask { [key] in _ = try await client.delete(key, isIdempotent: true) }
+                }
+                try await group.waitForAll()
+            }
+        }
+    }
+
+    private func remove(_ tag: String, _ keys: Keys, only written: [UInt32]? = nil) throws(LoadGenError) {
+        if let number = UInt32(tag, radix: 16), cluster.respEndpoints.isEmpty {
+            if let written {
+                try delete(tag: number, numbers: written)
+            } else {
+                for range in keys.ranges { try delete(tag: number, numbers: range) }
+            }
+        } else if let number = UInt32(tag, radix: 16), !keys.ranges.isEmpty {
             var plan = ClosedLoopPlan(
                 endpoints: try cluster.keyLeader().map { [$0] } ?? cluster.respEndpoints,
                 clients: 0..<KeyRemoval.clients, warmupSeconds: 0, windowSeconds: Self.removeSeconds)

@@ -32,12 +32,19 @@ enum LabRun {
         SignalThread.start()
         let external = try options.externalTarget()
         if let external { for plan in plans { try check(plan, on: external) } }
+        if !options.noWrite { warnIfUnwritable(results: options.results) }
+        var estimates: [Double] = plans.map { $0.expectedSeconds(isEmbedded: external == nil) ?? 0 }
         let export = try LiveExport(options.live)
         var last: RunReport?
         defer { export.finish(results: last.map(PrometheusReport.render) ?? "") }
         var failovers: [FailoverResult] = []
         var overview = TextTable(["command", "run", "seconds", ""], rightAligned: [2])
         let worst = try runInOrder(plans, isStrict: options.strict) { (plan) throws(LoadGenError) -> RunReport in
+            if plans.count > 1, plan.progress != .json, plan.progress != .silent {
+                let left: String = NumberText.roughly(seconds: estimates.reduce(0, +))
+                StandardError.write("run \(plans.count - estimates.count + 1) of \(plans.count); about \(left) left\n")
+            }
+            estimates.removeFirst()
             let report = try run(plan, external, export, results: options.noWrite ? nil : options.results)
             last = report
             finish(report, options)
@@ -86,14 +93,20 @@ enum LabRun {
     }
 
     private static func check(_ plan: SuitePlan, on target: Target) throws(LoadGenError) {
-        let needsKeys =
-            plan.runsScenarios || plan.kind == .failover || plan.rates?.workload == .keyValueWrite
-            || plan.workload?.workload.mix != nil
-        guard needsKeys, target.respEndpoints.isEmpty else { return }
+        guard plan.kind == .failover, target.respEndpoints.isEmpty else { return }
         throw .cluster(
-            "keys are measured over RESP, and no member tells an address for that: start the servers with --resp (and "
-                + "--advertise when they listen on 0.0.0.0), give --endpoints the RESP address of a lone one, or "
-                + "measure topics alone (LoadGen broker, LoadGen search produce)")
+            "failover writes over RESP, and no member tells an address for that: start the servers with --resp (and "
+                + "--advertise when they listen on 0.0.0.0), or give --endpoints the RESP address of a lone one")
+    }
+
+    /// Says before a run, not after it, that its results can't be written.
+    private static func warnIfUnwritable(results: String) {
+        var folder: URL = URL(fileURLWithPath: results)
+        while access(folder.path, F_OK) != 0, folder.pathComponents.count > 1 { folder.deleteLastPathComponent() }
+        guard access(folder.path, W_OK) != 0 else { return }
+        StandardError.write(
+            "warning: \(folder.path.printable) can't be written, so there will be no report.html; choose another "
+                + "place with --results DIR\n")
     }
 
     /// - Parameter results: the folder for partial results during the run; nil writes none.
@@ -178,7 +191,16 @@ enum LabRun {
             }
         }
         let json = options.json ? try? JSONReport.encode(report) : nil
-        StandardOutput.write(json ?? ConsoleReport.render(report, files: files))
+        let isBrief: Bool = StandardOutput.isTerminal && !options.details
+        StandardOutput.write(json ?? closingText(report, files: files, isBrief: isBrief))
+    }
+
+    /// Only a complete suite with a page can be brief: of any other run, the details are the answer.
+    static func closingText(_ report: RunReport, files: [String], isBrief: Bool) -> String {
+        guard isBrief, report.isSuite, report.state == .complete, !report.dataCheckFailed, let page = files.first
+        else { return ConsoleReport.render(report, files: files) }
+        return ConsoleReport.summary(report)
+            + "\nEvery scenario, with charts (--details prints the table):\n  \(page)\n"
     }
 
     /// Returns the exit status of a finished run. Data loss has the highest priority.

@@ -52,10 +52,10 @@ struct ListCommand: ParsableCommand, DirectCommand {
         case .options: [ComparisonKind.backends, .allocators, .engines, .transports, .security].map(optionRow)
         case .drivers:
             [
-                Row("Strata, RESP", "keys: suite, search and sweep kv_write, failover, chaos"),
+                Row("Strata, RESP", "keys: suite, run, search, sweep, failover, chaos"),
                 Row(
                     "Strata, gRPC",
-                    "records and groups, by the Swift client: suite, broker, groups, search produce, search deliver"),
+                    "by the Swift client: records and groups, and the keys of a running cluster without RESP"),
             ]
                 + PeerProgram.allCases.map { program in
                     let missing = "not installed (Debian: \(program.package))"
@@ -81,7 +81,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
         return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; told apart by compare " + kind.rawValue)
     }
 
-    /// Named as in the result tables. The workloads of `run` are named as on its command line.
+    /// Named as in the result tables.
     private static let scenarios: [Row] =
         [
             Row("skiplist_*", "suite: one thread on the memtable's skip list, in this process"),
@@ -94,15 +94,13 @@ struct ListCommand: ParsableCommand, DirectCommand {
                 "produce_record_*, produce_request_*",
                 "suite, broker: many senders of single records, together or alone"),
             Row("kv_write, kv_read, kv_read_follower", "suite: SET and linearizable GET, closed loop"),
-            Row("kv_write, produce", "search, sweep: the same at a given rate, open loop"),
-            Row("deliver", "search, sweep: as produce, but until a reader has it"),
             Row("failover", "suite, failover: writes at a steady rate while leaders are disturbed"),
             Row("chaos", "chaos: writes at a steady rate while everything breaks"),
             Row("group_settle, group_commit", "groups: members join and leave, offsets are committed"),
             Row("storage_*", "storage: " + StorageVerb.allCases.map(\.rawValue).joined(separator: " ")),
             Row("disk", "disk randread, disk append: one pattern of I/O through a backend"),
         ]
-        + Workload.allCases.map { Row("run " + $0.rawValue, $0.summary) }
+        + Workload.listed.map { Row($0.row, ($0.reads ? "run: " : "run, search, sweep: ") + $0.summary) }
 }
 
 extension ChaosFault {

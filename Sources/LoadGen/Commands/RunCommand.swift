@@ -6,7 +6,7 @@ import LoadCore
 struct RunCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Measures one workload: as fast as it goes, or at a given rate.",
-        discussion: Workload.allCases.map { "\($0.rawValue): \($0.summary)" }.joined(separator: "\n"))
+        discussion: Workload.help)
 
     @OptionGroup var workload: WorkloadOptions
     @OptionGroup var options: LabOptions

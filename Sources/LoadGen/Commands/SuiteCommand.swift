@@ -20,7 +20,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
         var summary: String {
             switch self {
             case .main: "skip list, topics, keys, three killed leaders, verification: about a minute"
-            case .quick: "the same with shorter windows: about twenty seconds"
+            case .quick: "the same with shorter windows: about half a minute"
             case .full: "main, each workload of run, value sizes, both sweeps and every fault: about half an hour"
             case .storage: "the engine in this process, verb after verb of db_bench: a few minutes"
             case .failover: "every fault that a leader can have, ten times each: about five minutes"
@@ -94,7 +94,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
         case .full:
             return [["suite", "main", "--no-failover"], ["run", "produce", "--batch", "1"]]
                 + [["run", "produce", "--acks", "leader"]]
-                + Workload.allCases.map { ["run", $0.rawValue] }
+                + Workload.distinct.map { ["run", $0.rawValue] }
                 + ["100", "1024", "16384"].map { ["run", "put", "--value-size", $0] }
                 + [["sweep", "kv_write"], ["sweep", "produce"], faults]
         }

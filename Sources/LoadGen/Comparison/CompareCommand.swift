@@ -41,8 +41,13 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
 
     /// The measurements that were asked for.
     package func measurements() throws(LoadGenError) -> [Measurement] {
-        try options.choose(among: Measurement.all(for: kind), name: \.name)
+        let all: [Measurement] = Measurement.all(for: kind)
+        guard !isTour else { return all.filter { Measurement.tour.contains($0.name) } }
+        return try options.choose(among: all, name: \.name)
     }
+
+    /// Whether only a few measurements run. All that a backend affects would take a quarter of an hour.
+    var isTour: Bool { kind == .backends && options.quick && options.rows == nil }
 
     /// Validates the arguments.
     package func check() throws(LoadGenError) {

@@ -5,23 +5,26 @@ import LabKit
 
 package enum ComparisonPage {
     package static func render(_ result: ComparisonReport) -> String {
-        let title = "Compared: \(result.kind.rawValue)"
-        var text = "<h1>\(Page.escaped(title))</h1>\n<p class=\"summary\">\(Page.escaped(result.summary))</p>\n"
-        text += "<p>\(Page.escaped(ComparisonText.surroundings(result)))</p>\n"
+        let title = result.rows.isEmpty ? "Compared: \(result.kind.rawValue)" : "Compared: \(result.sidesText)"
+        var text = "<h1>\(Page.escaped(title))</h1>\n"
+        text += "<div class=\"verdict conclusion\">\(Page.escaped(result.conclusion))</div>\n"
+        text += "<p>\(Page.escaped(result.summary)) \(Page.escaped(ComparisonText.surroundings(result)))</p>\n"
         if result.state == .aborted { text += "<p>Interrupted: these are the blocks that were complete.</p>\n" }
         text += result.notes.map { "<p>\(Page.escaped($0))</p>\n" }.joined()
-        if !result.rows.isEmpty { text += forest(result.rows) }
+        if !result.rows.isEmpty { text += forest(result) }
         if result.kind == .matrix { text += matrix(result.rows) }
         text += result.failures.map { "<p>Not measured: \(Page.escaped($0))</p>\n" }.joined()
         if result.isInterleaved { text += "<p>\(Page.escaped(ComparisonText.explanation))</p>\n" }
         return Page.html(title: title, body: text)
     }
 
-    private static func forest(_ rows: [ComparisonRow]) -> String {
+    private static func forest(_ result: ComparisonReport) -> String {
+        let rows: [ComparisonRow] = result.rows
         let axis = RatioAxis(rows)
         let columns: [Page.Column] = [
-            Page.Column("row", isText: true), Page.Column("side", isText: true), Page.Column("baseline", isExtra: true),
-            Page.Column("side", isExtra: true), Page.Column(axis: axis.head), Page.Column("ratio"),
+            Page.Column("row", isText: true), Page.Column("compared", isText: true, isExtra: result.isOnePair),
+            Page.Column(result.baselineName, isExtra: true), Page.Column(result.otherName, isExtra: true),
+            Page.Column(axis: axis.head), Page.Column("ratio"),
             Page.Column("interval", isExtra: true), Page.Column("noise ±", isExtra: true),
             Page.Column("p", isExtra: true), Page.Column("verdict", isText: true),
         ]
@@ -30,7 +33,7 @@ package enum ComparisonPage {
             rows.map { row in
                 let unit = row.quantity.rawValue
                 return [
-                    Page.escaped(row.row), Page.escaped(row.otherSide),
+                    Page.escaped(row.row), Page.escaped("\(row.otherSide) by \(row.baselineSide)"),
                     "\(ComparisonText.figure(row.baseline)) \(unit)", "\(ComparisonText.figure(row.other)) \(unit)",
                     axis.plot(row).inline, NumberText.fixed(row.ratio, 2), ComparisonText.interval(row),
                     row.noise.map(ComparisonText.percent) ?? "–", Page.escaped(ComparisonText.probability(row)),

@@ -104,7 +104,22 @@ package struct ComparisonReport: Codable, Sendable {
         return report?.schema == schemaName ? report : nil
     }
 
-    func encoded() throws(LoadGenError) -> String { try ResultFolder.json(self) }
+    /// The report plus `conclusion`, which is derived from its rows.
+    private struct Envelope: Encodable {
+        var report: ComparisonReport
+
+        private enum Key: String, CodingKey {
+            case conclusion
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            try report.encode(to: encoder)
+            var fields: KeyedEncodingContainer<Key> = encoder.container(keyedBy: Key.self)
+            try fields.encode(report.conclusion, forKey: .conclusion)
+        }
+    }
+
+    func encoded() throws(LoadGenError) -> String { try ResultFolder.json(Envelope(report: self)) }
 
     /// Writes all forms of the result, each whole or not at all.
     /// - Returns: the folder.

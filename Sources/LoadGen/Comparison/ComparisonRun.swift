@@ -15,6 +15,8 @@ struct ComparedWork {
     let sides: [String]
     /// The result rows, in the order of the figures.
     let rows: [(name: String, quantity: Quantity)]
+    /// About how long one side takes; nil if only the first block can tell.
+    var seconds: Double?
     /// Measures one side (counted from 0) in new processes; `folder` is empty, and the seed is the same for all sides
     /// of a block. Returns a figure above 0 for each of `rows`.
     let measure: (_ side: Int, _ folder: String, _ seed: UInt64) throws(LoadGenError) -> [Double]
@@ -31,6 +33,8 @@ final class ComparisonRun {
     private var samples: [String: [[Double]]] = [:]
     private(set) var failures: [(measurement: String, reason: String)] = []
     private(set) var steal = 0.0
+    /// The complete blocks of each measurement, and the time that they took.
+    private var spent: [String: (blocks: Int, seconds: Double)] = [:]
 
     /// - Precondition: all measurements have the same number of sides.
     init(_ works: [ComparedWork], blocks: Int, seed: UInt64, data: String) {
@@ -39,6 +43,18 @@ final class ComparisonRun {
         self.blocks = blocks
         self.seed = seed
         self.data = data
+    }
+
+    /// The time for the remaining blocks, by those that are complete or else by the estimates; nil without either.
+    var secondsLeft: Double? {
+        var left: Double = 0
+        for work in works where !failures.contains(where: { $0.measurement == work.name }) {
+            let done: (blocks: Int, seconds: Double)? = spent[work.name]
+            let estimate: Double? = work.seconds.map { $0 * Double(work.sides.count + 1) }
+            guard let each = done.map({ $0.seconds / Double($0.blocks) }) ?? estimate else { return nil }
+            left += each * Double(blocks - (done?.blocks ?? 0))
+        }
+        return left
     }
 
     /// Measures until all blocks are done.
@@ -70,6 +86,7 @@ final class ComparisonRun {
     }
 
     private func measure(_ work: ComparedWork, block: Int, _ order: [Int], folder: String) throws(LoadGenError) {
+        let begun: UInt64 = MonotonicClock.now()
         var figures = [[Double]](repeating: [], count: order.count)
         for place in order {
             try Self.empty(folder)
@@ -82,7 +99,11 @@ final class ComparisonRun {
         let shown = zip(work.sides + [work.sides[0] + " once more"], figures).map { name, values in
             "\(name) " + values.map(ComparisonText.figure).joined(separator: " ")
         }
-        StandardError.write("block \(block + 1)/\(blocks) \(work.name): \(shown.joined(separator: " · "))\n")
+        let before: (blocks: Int, seconds: Double) = spent[work.name] ?? (0, 0)
+        let seconds: Double = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
+        spent[work.name] = (before.blocks + 1, before.seconds + seconds)
+        let left: String = secondsLeft.map { $0 > 0 ? " (about \(NumberText.roughly(seconds: $0)) left)" : "" } ?? ""
+        StandardError.write("block \(block + 1)/\(blocks) \(work.name): \(shown.joined(separator: " · "))\(left)\n")
     }
 
     /// The results so far. After a single block, a row has only samples and a ratio.

@@ -21,8 +21,14 @@ package enum ComparisonStage {
         let sides = try sides(command, arguments: arguments)
         let rows = measurements.reduce(0) { $0 + $1.rows.count } * (sides.count - 1)
         let blocks = command.options.blockCount(rows: rows)
-        StandardError.write(sides.map(\.name).joined(separator: ", ") + "\n")
+        let others: String = sides.dropFirst().map(\.name).joined(separator: ", ")
+        StandardError.write("\(others) against \(sides[0].name), the baseline\n")
         var result = emptyResult(command.kind, blocks: blocks, seed: seed, quick: command.options.quick)
+        if command.isTour {
+            result.notes.append(
+                "--quick measures the disk and the log only. Leave it out for stores and whole servers, or add "
+                    + "--rows server.")
+        }
         let works = measurements.map { $0.work(sides, command.options.quick ? .quick : .full) }
         try measure(works, into: &result, data: command.options.folder)
         return try finish(result, results: command.options.results)
@@ -45,6 +51,9 @@ package enum ComparisonStage {
         SignalThread.start()
         let begun = MonotonicClock.now()
         let run = ComparisonRun(works, blocks: result.blocks, seed: result.seed, data: data)
+        let duration: String? = run.secondsLeft.map { "this takes about \(NumberText.roughly(seconds: $0))" }
+        StandardError.write(
+            (duration ?? "the first block will show how long this takes") + "; Ctrl-C keeps the complete blocks\n")
         do throws(LoadGenError) {
             try run.measure()
         } catch {
@@ -101,8 +110,11 @@ package enum ComparisonStage {
 
     /// Prints and writes the result. Throws if `aa` found a difference, because the method is then unreliable.
     package static func finish(_ result: ComparisonReport, results: String) throws(LoadGenError) -> ExitStatus {
-        StandardOutput.write(ComparisonText.markdown(result))
-        StandardError.write("written: \(try result.write(results: results))\n")
+        do {
+            // The conclusion is the last thing on the terminal, even if no file can be written.
+            defer { StandardOutput.write(ComparisonText.markdown(result)) }
+            StandardError.write("written: \(try result.write(results: results))\n")
+        }
         if result.state == .aborted { return .interrupted }
         let wrong = result.rows.filter { $0.verdict == .better || $0.verdict == .worse }.map(\.row)
         if result.kind == .aa, !wrong.isEmpty {

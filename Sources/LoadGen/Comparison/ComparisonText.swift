@@ -48,10 +48,12 @@ enum ComparisonText {
         """
 
     static func markdown(_ result: ComparisonReport) -> String {
-        var text = "# Compared: \(result.kind.rawValue)\n\n**\(result.summary)**\n\n\(surroundings(result))\n\n"
+        var text = "# Compared: \(result.kind.rawValue)\n\n**\(result.sidesText).** \(result.summary)\n\n"
+        text += surroundings(result) + "\n\n"
         if result.state == .aborted { text += "Interrupted: these are the blocks that were complete.\n\n" }
         text += result.notes.map { $0 + "\n\n" }.joined()
-        text += "| row | side | baseline | side | ratio | interval | noise ± | p | verdict |\n"
+        text += "| row | compared | \(result.baselineName) | \(result.otherName) "
+        text += "| ratio | interval | noise ± | p | verdict |\n"
         text += "|---|---|--:|--:|--:|--:|--:|--:|---|\n"
         for row in result.rows {
             let cells = [
@@ -63,7 +65,7 @@ enum ComparisonText {
         }
         if result.kind == .matrix { text += "\n" + matrix(result.rows) }
         text += result.failures.map { "\nNot measured: \($0)\n" }.joined()
-        return text + (result.isInterleaved ? "\n\(explanation)\n" : "")
+        return text + (result.isInterleaved ? "\n\(explanation)\n" : "") + "\n\(result.conclusion)\n"
     }
 
     /// Ratios by row and side. Significant differences are bold.

@@ -13,6 +13,12 @@ extension Measurement {
         return found.filter { !$0.depends.isDisjoint(with: kind.runtimeOptions) }
     }
 
+    /// The measurements of `compare backends --quick`: single and batched writes and reads, and the store's log.
+    static let tour: Set<String> = [
+        "append, write + fdatasync", "append to 64 logs in a turn, durable writes", "cold random read QD1, direct",
+        "cold random read QD32, direct", "log",
+    ]
+
     private static var disk: [Measurement] {
         let append = ["append", "--file=recycled"]
         let reads = ["randread"]

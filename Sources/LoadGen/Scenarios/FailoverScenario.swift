@@ -102,9 +102,10 @@ struct FailoverScenario {
         let observed = MonotonicClock.now()
         let phases = watch.stop(struck: struck)
         let successor = cluster.leader().map { cluster.names[$0.index] } ?? "nobody"
-        let acknowledged = control.acknowledgements(since: struck - min(struck, 1_000_000_000))
-        let gap = AcknowledgementTimeline(acknowledged.map(\.completed)).gap(
-            afterFaultAt: struck, observedUntil: observed)
+        let since: UInt64 = struck - min(struck, 1_000_000_000)
+        let acknowledged = control.acknowledgements(since: since)
+        let timeline: AcknowledgementTimeline = AcknowledgementTimeline(acknowledged.map(\.completed))
+        let gap = timeline.gap(afterFaultAt: struck, observedUntil: observed)
         let first = acknowledged.filter { $0.due >= struck }.map(\.completed).min()
         if !isRestart { caughtUp = try bringBack(victim, struck: struck, recorder) }
         let after = live.snapshot.counts
@@ -116,6 +117,7 @@ struct FailoverScenario {
                 ok: after.ok - before.ok, error: after.error - before.error, unknown: after.unknown - before.unknown,
                 retries: after.retries - before.retries))
         trial.replacedSeconds = replaced
+        trial.timeline = timeline.around(gap, faultAt: struck, observed: min(since, gap.start)...observed)
         (trial.detectedSeconds, trial.electedSeconds, trial.committedSeconds) = phases
         trial.elections = cluster.leader().map { $0.report.term - min($0.report.term, leader.report.term) }
         return trial

@@ -1,5 +1,5 @@
-// Key-value throughput and latency over RESP: closed loops of many clients, first writing, then reading what was
-// written.
+// Key-value throughput and latency: closed loops of many clients, first writing, then reading what was written. They
+// use RESP, or gRPC in a cluster that has no RESP listener.
 import Base
 package import LabKit
 package import LoadCore
@@ -15,6 +15,12 @@ package struct KeyValuePlan: Sendable {
     package var seed: UInt64
     /// The clock and the sockets.
     package var host: any LoopHost = SystemHost()
+    /// The members' gRPC addresses if keys go through the Swift client; empty if they go to `endpoints` over RESP.
+    var grpc: [String] = []
+    /// When an operation is given up; nil for the loop's default.
+    var giveUpSeconds: Double?
+
+    var frontEnd: String { grpc.isEmpty ? "RESP" : "gRPC" }
 
     package init(
         endpoints: [SocketAddress], target: String, clients: Int, threads: Int, warmupSeconds: Double,
@@ -39,6 +45,7 @@ package struct KeyValuePlan: Sendable {
         var plan = ClosedLoopPlan(
             endpoints: endpoints, clients: clients, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
         plan.host = host
+        if let giveUpSeconds { plan.giveUpSeconds = giveUpSeconds }
         return plan
     }
 }
@@ -65,12 +72,14 @@ package enum KeyValueScenario {
                     plan.loop(clients),
                     KeyValueWriter(codec: codec, keys: range, clients: clients, seed: plan.seed)
                 )
-            }, live: live)
+            }, grpc: plan.grpc, live: live)
         let title =
-            "SET over RESP to \(plan.target), 16 B keys, \(codec.valueBytes) B values, "
+            "SET over \(plan.frontEnd) to \(plan.target), 16 B keys, \(codec.valueBytes) B values, "
             + "\(NumberText.grouped(UInt64(keys))) random keys"
+        var row: ScenarioResult = result("kv_write", "put", title, plan, codec, outcomes)
+        row.frontEnd = plan.frontEnd
         return Written(
-            result: result("kv_write", "put", title, plan, codec, outcomes), ledgers: outcomes.map(\.workload.ledger),
+            result: row, ledgers: outcomes.map(\.workload.ledger),
             firstError: outcomes.lazy.compactMap(\.firstError).first)
     }
 
@@ -94,8 +103,8 @@ package enum KeyValueScenario {
                     KeyValueReader(
                         codec: codec, ledger: readable[index % readable.count], clients: clients, seed: plan.seed)
                 )
-            }, live: live)
-        let title = "linearizable GET over RESP from \(plan.target), random written keys, values checked"
+            }, grpc: plan.grpc, live: live)
+        let title = "linearizable GET over \(plan.frontEnd) from \(plan.target), random written keys, values checked"
         return Read(
             result: result(scenario, "get", title, plan, codec, outcomes), findings: outcomes.map(\.workload.findings),
             firstError: outcomes.lazy.compactMap(\.firstError).first)
@@ -112,7 +121,7 @@ package enum KeyValueScenario {
         plan.threads = 1
         let clients = 0..<plan.clients
         let verifier = KeyValueVerifier(codec: codec, ledgers: ledgers, clients: clients)
-        let outcome = try ClosedLoop.run(plan.loop(clients), verifier, live: live)
+        let outcome = try run(plan.loop(clients), verifier, grpc: plan.grpc, live: live)
         guard outcome.workload.isExhausted else {
             throw LoadGenError.cluster(
                 "\(outcome.workload.pending.count) keys could not be read back within \(NumberText.fixed(seconds, 0)) s"
@@ -123,12 +132,12 @@ package enum KeyValueScenario {
 
     /// Runs the clients of each thread to their end.
     package static func run<Workload: ClosedLoopWorkload>(
-        _ parts: [(plan: ClosedLoopPlan, workload: Workload)], live: LiveCounters
+        _ parts: [(plan: ClosedLoopPlan, workload: Workload)], grpc: [String] = [], live: LiveCounters
     ) throws(LoadGenError) -> [ClosedLoopOutcome<Workload>] {
         let results = WorkerThread.runAll(parts.count, name: "closed-loop") { index in
             do throws(LoadGenError) {
                 return Result<_, LoadGenError>.success(
-                    try ClosedLoop.run(parts[index].plan, parts[index].workload, live: live))
+                    try run(parts[index].plan, parts[index].workload, grpc: grpc, live: live))
             } catch {
                 return .failure(error)
             }
@@ -136,6 +145,13 @@ package enum KeyValueScenario {
         var outcomes: [ClosedLoopOutcome<Workload>] = []
         for result in results { outcomes.append(try result.get()) }
         return outcomes
+    }
+
+    private static func run<Workload: ClosedLoopWorkload>(
+        _ plan: ClosedLoopPlan, _ workload: Workload, grpc: [String], live: LiveCounters
+    ) throws(LoadGenError) -> ClosedLoopOutcome<Workload> {
+        guard grpc.isEmpty else { return try ClientLoop.run(plan, workload, endpoints: grpc, live: live) }
+        return try ClosedLoop.run(plan, workload, live: live)
     }
 
     /// The row of a closed loop.

@@ -110,11 +110,12 @@ public struct RowFigure: Sendable {
             labelled = place
             drawing.text("", Scale.label(tick, unit), (place, bottom + 14), .middle)
         }
-        var across = left
-        for entry in legend {
+        let widths: [Double] = legend.map { 24 + Double($0.name.count) * 6.6 }
+        var across: Double = max(0, min(left, Self.width - widths.reduce(0, +)))
+        for (entry, width) in zip(legend, widths) {
             drawing.rectangle(entry.style, (across, 6), (across + 8, 14))
             drawing.text("", entry.name, (across + 12, 14))
-            across += 26 + Double(entry.name.count) * 6
+            across += width
         }
         for (index, row) in rows.enumerated() {
             let middle = Self.top + rowHeight * (Double(index) + 0.5)

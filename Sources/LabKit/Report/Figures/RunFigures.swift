@@ -4,6 +4,8 @@
 public struct RunFigure: Sendable {
     /// The figure's name. It may come unchecked from a stored run, so filter it before using it in a path.
     public var name: String
+    /// The heading above the figure, as plain text.
+    public var title: String
     /// The rendered figure.
     public var drawing: Drawing
     /// Plain text that explains how to read the figure.
@@ -37,7 +39,7 @@ public enum RunFigures {
             "latency percentiles of each scenario", .logarithmic, .duration,
             legend: marks.map { ($0.style, $0.name) }, rows: rows)
         return RunFigure(
-            name: "latencies", drawing: figure.drawing,
+            name: "latencies", title: "Latencies", drawing: figure.drawing,
             caption: "Latency of each scenario on a logarithmic axis. Open loops count from the moment at which an "
                 + "operation was due, closed loops from the send, which says nothing about waiting under load.")
     }
@@ -46,10 +48,24 @@ public enum RunFigures {
     public static func curve(_ report: RunReport) -> RunFigure? {
         guard let curve = report.curve, !curve.points.isEmpty else { return nil }
         return RunFigure(
-            name: "curve", drawing: CurveFigure(curve, isSearch: report.isSearch).drawing,
+            name: "curve", title: "Latency against throughput",
+            drawing: CurveFigure(curve, isSearch: report.isSearch).drawing,
             caption:
                 "\(curve.workload) under \(curve.objective): response times at each rate that was offered. Hollow: "
                 + "the rate was not kept.")
+    }
+
+    /// The writes around the longest gap of a failover; nil in runs that did not record them.
+    public static func gap(_ report: RunReport) -> RunFigure? {
+        guard let failover = report.failover, let trial = failover.trials.max(by: { $0.gapSeconds < $1.gapSeconds }),
+            let timeline = trial.timeline, timeline.stepSeconds > 0, !timeline.acknowledged.isEmpty
+        else { return nil }
+        let figure: GapFigure = GapFigure(timeline: timeline, gapSeconds: trial.gapSeconds, fault: failover.fault)
+        return RunFigure(
+            name: "gap", title: "The longest gap", drawing: figure.drawing,
+            caption: "Trial \(trial.trial), \(failover.fault) of \(trial.victim) under "
+                + "\(NumberText.rate(failover.offeredPerSecond)) writes/s. The line is flat while no client gets an "
+                + "answer. It then rises steeply, as the writes that waited are answered.")
     }
 
     /// Draws up to 120 failover trials as strips, from the fault to the first write that was answered again.
@@ -60,7 +76,7 @@ public enum RunFigures {
         let every = (sorted.count + stripsMax - 1) / stripsMax
         let shown = sorted.enumerated().filter { (sorted.count - 1 - $0.offset) % every == 0 }.map(\.element)
         let styles = [
-            ("detect", "c1"), ("elect", "c3"), ("commit", "c4"), ("client", "c2"), ("commit and client", "c2"),
+            ("detect", "c1"), ("elect", "c3"), ("commit", "c4"), ("client", "c2"), ("commit and client", "c5"),
         ]
         let isSplit = shown.contains { $0.phases != nil }
         let rows = shown.map { trial in
@@ -87,14 +103,16 @@ public enum RunFigures {
         if isSplit, shown.contains(where: { $0.phases == nil }) { legend.append(("unclear", "not split")) }
         let figure = RowFigure(
             "time without an answer in each trial", .linear, .duration, legend: legend, rows: rows)
-        var caption = "\(failover.trials.count) trials (\(failover.fault) of the leader), the fastest first: from the "
+        var caption =
+            "\(NumberText.counted(failover.trials.count, "trial")) (\(failover.fault) of the "
+            + "leader), the fastest first: from the "
         caption += "fault to the first answer to a write that was due after it."
         if isSplit {
             caption += " Detect: until another node found the leader gone; elect: until one led; commit: until that "
             caption += "one had committed; client: until the answer was there. The nodes are asked every few "
             caption += "milliseconds."
         }
-        return RunFigure(name: "trials", drawing: figure.drawing, caption: caption)
+        return RunFigure(name: "trials", title: "Each trial", drawing: figure.drawing, caption: caption)
     }
 
     /// Seconds from the fault until a write was answered again.
@@ -116,9 +134,9 @@ public enum RunFigures {
             let times = names[scenario.scenario, default: 0] + 1
             names[scenario.scenario] = times
             return RunFigure(
-                name: scenario.scenario + (times > 1 ? "-\(times)" : ""),
+                name: scenario.scenario + (times > 1 ? "-\(times)" : ""), title: scenario.scenario,
                 drawing: ScenarioFigure(scenario, faults: series.faults).drawing(ranges[scenario.scenario]),
-                caption: scenario.scenario + (title.map { ": \($0)." } ?? "."))
+                caption: (title ?? "The run ended before this scenario did") + ".")
         }
     }
 
@@ -126,14 +144,14 @@ public enum RunFigures {
     public static func processes(_ report: RunReport) -> RunFigure? {
         guard let series = report.series, !series.processes.isEmpty else { return nil }
         return RunFigure(
-            name: "processes", drawing: ProcessFigure(series).drawing,
+            name: "processes", title: "Processors and memory", drawing: ProcessFigure(series).drawing,
             caption: "What each process used during the whole run. Clients and servers share the machine's "
                 + "\(report.environment.vcpus) processors unless the cluster runs elsewhere.")
     }
 
     /// Returns all figures, in page order.
     public static func all(_ report: RunReport) -> [RunFigure] {
-        [latencies(report), curve(report), failover(report)].compactMap(\.self) + scenarios(report)
+        [latencies(report), curve(report), gap(report), failover(report)].compactMap(\.self) + scenarios(report)
             + [processes(report)].compactMap(\.self)
     }
 }

@@ -2,7 +2,7 @@
 // Bands mark faults. Percentiles come from merged histograms only.
 internal import Foundation
 
-/// Throughput and latency of one scenario, second by second.
+/// Throughput and latency of one scenario over time.
 public struct ScenarioFigure: Sendable {
     /// The ends of both vertical axes, so that the figures of two runs can stand side by side.
     public struct Range: Hashable, Sendable {
@@ -127,7 +127,7 @@ public struct ScenarioFigure: Sendable {
         drawing.text("strong", title, (Self.left, scale.to - 6))
     }
 
-    /// Shades each cell by its share of the interval, so a quiet second shows its distribution as well as a busy one.
+    /// Shades each cell by its share of the interval, so a quiet one shows its distribution as well as a busy one.
     private func heat(_ time: Scale, _ scale: Scale, _ drawing: inout Drawing) {
         let rows = max(1, Int((log10(scale.high / scale.low) * Self.rowsPerDecade).rounded(.up)))
         let height = (scale.from - scale.to) / Double(rows)

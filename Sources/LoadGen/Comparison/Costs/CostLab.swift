@@ -26,8 +26,9 @@ struct CostLab {
     func run() throws(LoadGenError) -> ExitStatus {
         SignalThread.start()
         var report = emptyReport()
-        for cost in command.chosen {
-            StandardError.write("\(cost.rawValue), seed \(seed)\n")
+        for (index, cost) in command.chosen.enumerated() {
+            let left: Double = command.chosen.dropFirst(index).map(expectedSeconds).reduce(0, +)
+            StandardError.write("\(cost.rawValue), seed \(seed); about \(NumberText.roughly(seconds: left)) left\n")
             do throws(LoadGenError) {
                 let rows = try measure(cost)
                 report.rows += rows
@@ -48,6 +49,16 @@ struct CostLab {
         let wrong = report.failures + report.missed.map { "over its limit: \($0.measure)" }
         guard wrong.isEmpty else { throw .failed(wrong.joined(separator: "\n")) }
         return .success
+    }
+
+    /// A rough guess for a small machine.
+    private func expectedSeconds(_ cost: CostsCommand.Cost) -> Double {
+        switch cost {
+        case .syncs: 5 + Double(command.writes) / 20_000
+        case .idle: 30
+        case .catchup: Double(command.rounds) * (10 + Double(command.mib) / 50)
+        case .memory: (30 + command.minutes * 60) * (command.together ? 1 : 3)
+        }
     }
 
     private func emptyReport() -> CostReport {

@@ -166,6 +166,9 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
             if outstanding == 0, outcome.workload.isExhausted { break }
             let wake = resume(now)
             step(until: min(nextTick, wake))
+            // Charts have intervals of a tick or two, so successes can't wait for the next tick.
+            live.add(ok: unshown.ok)
+            unshown.ok = 0
         }
         let end = plan.host.now()
         for slot in clients.indices {

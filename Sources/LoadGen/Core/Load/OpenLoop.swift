@@ -202,6 +202,9 @@ struct OpenLoop: ~Copyable {
             dispatch(now)
             let wake = retries.lazy.map(\.notBefore).filter { $0 > now }.min() ?? .max
             step(until: min(isStopping ? nextTick : min(schedule.due, nextTick), wake))
+            // Charts have intervals of a tick or two, so successes can't wait for the next tick.
+            live.add(ok: unshown.ok)
+            unshown.ok = 0
         }
         publish()
     }

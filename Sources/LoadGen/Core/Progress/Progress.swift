@@ -29,6 +29,7 @@ package final class Progress: Sendable {
 
     private let header: String
     private let total: Int
+    private let expectedSeconds: Double?
     private let started = MonotonicClock.now()
     private let style: ProgressStyle
     private let state = Mutex(State())
@@ -40,13 +41,15 @@ package final class Progress: Sendable {
     private static let barWidth = 20
 
     /// Starts the display's thread; it ends with `stop`.
-    package init(header: String, scenarios: Int, style: ProgressStyle = .auto) {
-        self.header = header
+    /// - Parameter expectedSeconds: about how long the run takes; nil if unknown.
+    package init(header: String, scenarios: Int, style: ProgressStyle = .auto, expectedSeconds: Double? = nil) {
+        self.header = header + (expectedSeconds.map { " · about \(NumberText.roughly(seconds: $0))" } ?? "")
+        self.expectedSeconds = expectedSeconds
         total = scenarios
         self.style = style.resolved(isTerminal: StandardError.isTerminal)
         guard style != .silent else { return }
         let interval = self.style == .tty ? Progress.terminalInterval : Progress.lineInterval
-        say(header)
+        say(self.header)
         // Not joined: it only reads, and ends by itself after `stop`.
         WorkerThread(name: "progress") { [self] in
             while !state.withLock({ $0.isStopped }) {
@@ -61,14 +64,14 @@ package final class Progress: Sendable {
         _ name: String, _ note: String, seconds: Double, live: LiveCounters?, loop: ScenarioResult.Loop? = nil
     ) {
         let now = MonotonicClock.now()
-        recorder.begin(name, live, loop: loop)
+        recorder.begin(name, live, loop: loop, seconds: seconds)
         state.withLock { state in
             clear(&state)
             let number = (state.scenario?.number ?? 0) + 1
             state.scenario = Scenario(
                 number: number, name: name, note: note, seconds: seconds, started: now, live: live, lastOK: 0,
                 lastTime: now)
-            if style == .lines { StandardError.write("[\(number)/\(total)] \(name): \(note)\n") }
+            if style == .lines { StandardError.write("[\(number)/\(total)] \(name): \(note)\(timeLeft)\n") }
             guard style == .json else { return }
             let event = ProgressEvent(
                 event: .begin, seconds: elapsed, scenario: name, text: note, step: number, steps: total)
@@ -91,7 +94,7 @@ package final class Progress: Sendable {
         recorder.watch(nodes)
     }
 
-    /// - Returns: how the run went, second by second.
+    /// - Returns: how the run went over time.
     @discardableResult package func stop() -> RunSeries {
         state.withLock { state in
             state.isStopped = true
@@ -101,6 +104,12 @@ package final class Progress: Sendable {
     }
 
     private var elapsed: Double { MonotonicClock.seconds(from: started, to: MonotonicClock.now()) }
+
+    /// Empty if the duration is unknown, or the run has outlasted the estimate.
+    private var timeLeft: String {
+        guard let expectedSeconds, expectedSeconds > elapsed else { return "" }
+        return "   about \(NumberText.roughly(seconds: expectedSeconds - elapsed)) left"
+    }
 
     private func clear(_ state: inout State) {
         guard state.drawnLines > 0 else { return }
@@ -147,7 +156,7 @@ package final class Progress: Sendable {
         let total = Int(MonotonicClock.seconds(from: started, to: now))
         let seconds = total % 60 < 10 ? "0\(total % 60)" : "\(total % 60)"
         let head = "[\(scenario.number)/\(self.total)] \(scenario.name) ▕\(bar)▏ \(Int(share * 100)) %"
-        return head + "   elapsed \(total / 60):\(seconds)   \(scenario.note)"
+        return head + "   elapsed \(total / 60):\(seconds)\(timeLeft)   \(scenario.note)"
     }
 
     private static func load(_ snapshot: LiveCounters.Snapshot, _ rate: Double) -> String {

@@ -1,4 +1,4 @@
-// Records a run's time series, second by second, from the current scenario's live counters and from /proc. The series
+// Records a run's time series from the current scenario's live counters and from /proc. The series
 // feeds a report's charts, not its rates and latencies.
 import Base
 package import Glibc
@@ -13,6 +13,10 @@ package final class SeriesRecorder: Sendable {
         var before = OperationCounts()
         /// When the interval under way began.
         var since: UInt64
+        /// The length of an interval.
+        let step: UInt64
+        /// When the interval under way should end. It is on a grid, so the intervals of several generators match.
+        var due: UInt64
     }
 
     private struct State {
@@ -23,34 +27,39 @@ package final class SeriesRecorder: Sendable {
         /// The same data as running totals, for live export.
         var metrics = LiveMetrics()
         var isStopped = false
+        var processesDue: UInt64 = 0
     }
 
     private let started = MonotonicClock.now()
     private let state = Mutex(State(series: RunSeries(started: .now())))
 
-    private static let intervalNanoseconds: UInt64 = 1_000_000_000
+    private static let processNanoseconds: UInt64 = 1_000_000_000
+    /// The thread notices a new scenario within this time, which is no longer than the shortest interval.
+    private static let sleepNanosecondsMax: UInt64 = 50_000_000
 
     /// Starts the recorder's thread, which ends by itself after ``stop()``.
     init() {
         WorkerThread(name: "series") { [self] in
-            var due = started
-            while let since = state.withLock({ $0.isStopped ? nil : $0.subject?.since ?? due }) {
-                // Seconds are counted from the beginning of the scenario, not of the run.
-                due = max(since + Self.intervalNanoseconds, MonotonicClock.now() + Self.intervalNanoseconds / 10)
-                MonotonicClock.sleep(until: due)
+            while let due = state.withLock({ $0.isStopped ? nil : $0.subject?.due ?? UInt64.max }) {
+                MonotonicClock.sleep(until: min(due, MonotonicClock.now() + Self.sleepNanosecondsMax))
                 state.withLock { look(&$0, MonotonicClock.now()) }
             }
         }
     }
 
     /// Starts recording a scenario and ends the previous one.
-    package func begin(_ scenario: String, _ live: LiveCounters?, loop: ScenarioResult.Loop? = nil) {
+    /// - Parameter seconds: its planned duration. A short scenario gets intervals of less than a second.
+    package func begin(
+        _ scenario: String, _ live: LiveCounters?, loop: ScenarioResult.Loop? = nil, seconds: Double = .infinity
+    ) {
+        let step: Double = ScenarioSeries.step(forSeconds: seconds)
+        let series: ScenarioSeries = ScenarioSeries(scenario: scenario, loop: loop, stepSeconds: step < 1 ? step : nil)
         state.withLock { state in
             let now = MonotonicClock.now()
             finish(&state, now)
             if live != nil { state.metrics.begin(scenario, loop: loop) }
             state.subject = live.map {
-                Subject(series: ScenarioSeries(scenario: scenario, loop: loop), live: $0, since: now)
+                Subject(series: series, live: $0, since: now, step: UInt64(step * 1e9), due: now + UInt64(step * 1e9))
             }
         }
     }
@@ -60,7 +69,7 @@ package final class SeriesRecorder: Sendable {
         state.withLock { $0.metrics.identity = identity }
     }
 
-    /// The current totals, updated about once a second.
+    /// The current totals, updated at least once a second.
     package var metrics: LiveMetrics { state.withLock { $0.metrics } }
 
     /// Sets the processes whose processor time and memory are recorded, besides LoadGen itself.
@@ -108,14 +117,16 @@ package final class SeriesRecorder: Sendable {
         state.metrics.add(new, latencies)
         subject.before = counts
         subject.since = now
+        while subject.due < now + subject.step / 2 { subject.due += subject.step }
         state.subject = subject
     }
 
-    /// Samples counters and processes at the end of a second, unless the current scenario has only just begun.
+    /// Samples counters and processes when they are due.
     private func look(_ state: inout State, _ now: UInt64) {
-        let isEarly = state.subject.map { now < $0.since + Self.intervalNanoseconds * 9 / 10 } ?? false
-        guard !state.isStopped, !isEarly else { return }
-        cut(&state, now)
+        guard !state.isStopped else { return }
+        if let subject = state.subject, now >= subject.due { cut(&state, now) }
+        guard now >= state.processesDue else { return }
+        state.processesDue = now + Self.processNanoseconds
         for (name, pid) in state.nodes + [("client", getpid())] {
             // Skip zombies: a killed process reports no memory until it is reaped.
             guard let current = ProcessUsage.of(pid, at: now), current.residentBytes > 0 else { continue }

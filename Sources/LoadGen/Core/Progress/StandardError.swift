@@ -17,6 +17,8 @@ package enum StandardError {
 }
 
 package enum StandardOutput {
+    package static var isTerminal: Bool { isatty(1) == 1 }
+
     package static func write(_ text: String) {
         writeAll(text, to: 1)
     }

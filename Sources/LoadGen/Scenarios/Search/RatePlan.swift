@@ -5,16 +5,29 @@ package import LabKit
 package import LoadCore
 import UserInput
 
-/// What is loaded at a given rate.
-package enum RateWorkload: String, ExpressibleByArgument, CaseIterable, Sendable {
+/// The kind of load that offers a ``Workload`` at a given rate.
+package enum RateWorkload: String, Sendable {
     /// SET over RESP; each key is written once.
     case keyValueWrite = "kv_write"
     /// Batches of records to a topic; `search` and `sweep` wait for a quorum.
     case produce
     /// As produce, but a batch is done when a reader that follows its partition has it.
     case deliver
+    /// Reads and writes of keys that were written first.
+    case keyMix = "kv_mix"
 
-    package init?(argument: String) { self.init(typed: argument) }
+    /// Nil for the workloads that read as fast as they can.
+    init?(_ workload: Workload) {
+        switch workload {
+        case .consume, .backlog: return nil
+        case .produce: self = .produce
+        case .e2e, .deliver, .fanout: self = .deliver
+        case .put, .keyWrite: self = .keyValueWrite
+        case .get, .keyRead, .keysA, .keysB, .keysC, .keysD, .keysF: self = .keyMix
+        }
+    }
+
+    var isAboutKeys: Bool { self == .keyValueWrite || self == .keyMix }
 }
 
 package struct RatePlan: Hashable, Sendable {
@@ -35,6 +48,13 @@ package struct RatePlan: Hashable, Sendable {
     var readers: Int
     package var warmupSeconds: Double
     var windowSeconds: Double
+    /// The workload as the user named it; nil for a trial that is part of another scenario.
+    var named: Workload?
+
+    /// The workload's name in results.
+    var name: String { named?.row ?? workload.rawValue }
+    /// A search usually needs about a dozen trials.
+    var expectedSeconds: Double { Double(rates.isEmpty ? 14 : rates.count) * (warmupSeconds + windowSeconds) }
 
     package init(
         workload: RateWorkload, objective: Objective, thresholds: [Objective] = [], rates: [Double] = [],
@@ -80,8 +100,8 @@ package struct RatePlan: Hashable, Sendable {
 
 /// The options that both commands share.
 package struct RateOptions: ParsableArguments {
-    @Argument(help: "What to load: kv_write, produce, or deliver (produce until a reader has it).")
-    package var workload: RateWorkload
+    @Argument(help: "What to load; consume and backlog have no rate.")
+    package var workload: Workload
 
     @Option(help: "What a rate must keep to count as sustained: p50, p90, p99, p99.9 or max < time, errors < percent.")
     var slo = "p99<10ms,errors<0.1%"
@@ -94,15 +114,22 @@ package struct RateOptions: ParsableArguments {
     @Option(help: "The first rate to try, per second (default: 1k, of records 10k).")
     var from: String?
 
-    @Option(help: "Records of a batch (produce, deliver).", typed: TypedOption.count)
+    @Option(help: "Records of a batch (produce, deliver, fanout).", typed: TypedOption.count)
     var batch: Int = 100
 
     package init() {}
 
     package func plan(isSearch: Bool, rates: String?, _ plan: SuitePlan) throws(LoadGenError) -> RatePlan {
+        guard let load = RateWorkload(workload) else {
+            throw .usage(
+                "\(workload.row) reads as fast as it can and has no rate to vary; measure it with "
+                    + "\(ProgramName.loadGen) run \(workload.row), or choose deliver")
+        }
         var rate = RatePlan(
-            workload: workload, objective: try Self.objective(slo), isSearch: isSearch,
-            firstRate: workload == .keyValueWrite ? 1000 : 10_000)
+            workload: load, objective: try Self.objective(slo), isSearch: isSearch,
+            firstRate: load.isAboutKeys ? 1000 : 10_000)
+        rate.named = workload
+        if workload == .fanout { rate.readers = WorkloadPlan.readersUsual }
         for text in threshold { rate.thresholds.append(try Self.objective(text)) }
         if let from { rate.firstRate = try Self.rate(from, of: "from") }
         for text in TypedValue.list(rates ?? "") { rate.rates.append(try Self.rate(text, of: "rates")) }
@@ -110,7 +137,7 @@ package struct RateOptions: ParsableArguments {
         guard (1...RatePlan.recordsPerBatchMax).contains(batch) else {
             throw .usage("--batch must be between 1 and \(RatePlan.recordsPerBatchMax)")
         }
-        rate.recordsPerBatch = workload == .keyValueWrite ? 1 : batch
+        rate.recordsPerBatch = load.isAboutKeys ? 1 : batch
         rate.windowSeconds = plan.writeSeconds
         rate.warmupSeconds = min(rate.warmupSeconds, plan.writeSeconds)
         return rate

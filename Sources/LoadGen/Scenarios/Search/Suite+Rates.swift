@@ -13,14 +13,10 @@ extension Suite {
 
     /// Loads the cluster at the rates of a plan and judges each.
     func measureRates(_ plan: RatePlan) throws(LoadGenError) {
-        report.curve = RateCurve(workload: plan.workload.rawValue, objective: plan.objective.description)
-        let live = LiveCounters()
-        progress.begin(
-            plan.isSearch ? "search" : "sweep", "\(plan.workload.rawValue) under \(plan.objective), Poisson arrivals",
-            seconds: 12 * (plan.warmupSeconds + plan.windowSeconds), live: live, loop: .open)
-        costs.begin(live)
+        report.curve = RateCurve(workload: plan.name, objective: plan.objective.description)
         switch plan.workload {
-        case .keyValueWrite:
+        case .keyValueWrite where !target.respEndpoints.isEmpty:
+            let live: LiveCounters = begin(plan)
             // Followers would only forward.
             let endpoints = try target.keyLeader().map { [$0] } ?? target.respEndpoints
             var load = KeyValueRateLoad(endpoints: endpoints, codec: codec, plan: plan, footprint: footprint)
@@ -31,7 +27,10 @@ extension Suite {
             try measureRates(plan) { rate, seconds throws(LoadGenError) in
                 try load.offer(rate, windowSeconds: seconds, live: live)
             }
+        case .keyValueWrite, .keyMix:
+            return try measureMix(plan)
         case .produce, .deliver:
+            let live: LiveCounters = begin(plan)
             let load = BatchRateLoad(batchPlan(plan), plan: plan)
             try Blocking.run { try await load.createTopic() }
             defer {
@@ -42,7 +41,47 @@ extension Suite {
                 try Blocking.run { try await load.offer(rate, windowSeconds: seconds, live: live) }
             }
         }
-        conclude(plan)
+        let isDelivery: Bool = plan.workload == .deliver
+        guard !plan.workload.isAboutKeys else {
+            return conclude(plan, "put", "SET over RESP, each key once", clients: KeyValueRateLoad.connections)
+        }
+        let readers: String = plan.readers > 1 ? "\(plan.readers) readers have it" : "a reader has it"
+        conclude(
+            plan, isDelivery ? "produce to consume" : "produce",
+            "batches of \(plan.recordsPerBatch), \(isDelivery ? "until \(readers)" : "acks=quorum")",
+            clients: self.plan.partitions)
+    }
+
+    private func begin(_ plan: RatePlan) -> LiveCounters {
+        let live: LiveCounters = LiveCounters()
+        progress.begin(
+            plan.isSearch ? "search" : "sweep", "\(plan.name) under \(plan.objective), Poisson arrivals",
+            seconds: plan.expectedSeconds, live: live, loop: .open)
+        costs.begin(live)
+        return live
+    }
+
+    /// Writes the keys once, and offers the mix on them at each rate.
+    private func measureMix(_ plan: RatePlan) throws(LoadGenError) {
+        var workload: WorkloadPlan = WorkloadPlan(workload: plan.named ?? .keyWrite)
+        workload.mix = workload.workload.mix ?? workload.mix
+        workload.distribution = workload.workload.distribution
+        var keys: KeyValuePlan = try leaderPlan(plan.windowSeconds)
+        keys.warmupSeconds = plan.warmupSeconds
+        keys.giveUpSeconds = plan.giveUpSeconds
+        var clients: [MixedClients] = try writeKeys(workload, keys, seconds: 2 * plan.expectedSeconds)
+        let live: LiveCounters = begin(plan)
+        var firstError: String?
+        try measureRates(plan) { rate, seconds throws(LoadGenError) in
+            keys.windowSeconds = seconds
+            let outcomes: [ClosedLoopOutcome<MixedClients>] = try mix(clients, keys, rate: rate, live: live)
+            clients = outcomes.map(\.workload)
+            firstError = firstError ?? outcomes.lazy.compactMap(\.firstError).first
+            return RateTrial(rate, outcomes)
+        }
+        say(firstError)
+        conclude(plan, "mixed", title(of: workload, keys), clients: keys.clients)
+        check(clients, of: workload)
     }
 
     private func say(_ firstError: String?) {
@@ -84,7 +123,7 @@ extension Suite {
             case .probe(let rate):
                 search.record(isSustained: try measure(rate, plan.windowSeconds, plan, offer).isSustained)
             case .confirm(let rate):
-                let debt = plan.workload == .keyValueWrite ? target.compactionDebt() : nil
+                let debt = plan.workload.isAboutKeys ? target.compactionDebt() : nil
                 let point = try measure(rate, plan.windowSeconds * RatePlan.confirmationFactor, plan, offer)
                 if point.isSustained { report.curve?.sustained = point }
                 if point.isSustained, let debt, let after = target.compactionDebt() {
@@ -111,7 +150,7 @@ extension Suite {
     }
 
     /// Adds the sustained rate or the knee to the report, with its checks.
-    private func conclude(_ plan: RatePlan) {
+    private func conclude(_ plan: RatePlan, _ operation: String, _ title: String, clients: Int) {
         let answer = plan.isSearch ? report.curve?.sustained : report.curve?.knee
         if let answer {
             if !plan.thresholds.isEmpty { checkThresholds(plan.thresholds, of: answer) }
@@ -119,17 +158,14 @@ extension Suite {
             addThresholdCheck(misses: ["no rate keeps \(plan.objective)"])
         }
         guard let answer else { return }
-        let isKeyValue = plan.workload == .keyValueWrite
-        let isDelivery = plan.workload == .deliver
-        let batches = "batches of \(plan.recordsPerBatch), \(isDelivery ? "until a reader has it" : "acks=quorum")"
         report.scenarios.append(
             ScenarioResult(
-                answer, scenario: "\(plan.workload.rawValue)_\(plan.isSearch ? "sustained" : "knee")",
-                operation: isKeyValue ? "put" : isDelivery ? "produce to consume" : "produce",
-                title: (isKeyValue ? "SET over RESP, each key once" : batches) + ", Poisson arrivals; "
+                answer, scenario: "\(plan.name)_\(plan.isSearch ? "sustained" : "knee")",
+                operation: operation,
+                title: title + ", Poisson arrivals; "
                     + "\(plan.isSearch ? "highest rate that keeps" : "knee, under") \(plan.objective)",
-                clients: isKeyValue ? KeyValueRateLoad.connections : self.plan.partitions,
-                operationBytes: isKeyValue ? KeyValueCodec.keyBytes + codec.valueBytes : 100))
+                clients: clients,
+                operationBytes: plan.workload.isAboutKeys ? KeyValueCodec.keyBytes + codec.valueBytes : 100))
         checkLateness(of: answer)
     }
 

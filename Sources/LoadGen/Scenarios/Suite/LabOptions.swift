@@ -92,7 +92,10 @@ package struct LabOptions: ParsableArguments {
     @Flag(help: "Print the results as JSON, as in run.json, in place of the table.")
     package var json = false
 
-    @Flag(help: "Shorter windows: about 20 seconds.")
+    @Flag(help: "On a terminal, print every scenario of a suite below its headline figures, as into a pipe.")
+    package var details: Bool = false
+
+    @Flag(help: "Shorter windows: about half a minute.")
     package var quick = false
 
     @Flag(help: "Kill no leaders under load; the restart of every node before the check stays.")

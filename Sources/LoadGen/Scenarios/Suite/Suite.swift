@@ -58,7 +58,8 @@ package final class Suite {
             header: "\(ProgramName.loadGen) · \(plan.kind.rawValue) · \(place) · \(machine.build) "
                 + "\(machine.shortCommit)"
                 + "\(machine.dirty ? "-dirty" : "") · seed \(plan.seed)",
-            scenarios: Suite.steps(plan, target), style: plan.progress)
+            scenarios: Suite.steps(plan, target), style: plan.progress,
+            expectedSeconds: plan.expectedSeconds(isEmbedded: target.cluster != nil))
     }
 
     /// The seed of a run's keys and topics. It includes time and process id, so a repeated seed does not reuse old keys
@@ -73,6 +74,7 @@ package final class Suite {
         var steps = (plan.runsScenarios ? 4 : 0) + 1
         if plan.kind == .main, target.respEndpoints.count > 1 { steps += 1 }
         if plan.kind == .chaos { return 3 }
+        if plan.rates?.workload == .keyMix { return 4 }
         if plan.kind == .groups || plan.rates != nil { return 3 }
         if let workload = plan.workload?.workload { return workload.reads || workload.mix != nil ? 4 : 3 }
         if plan.kind == .partitions || plan.kind == .soak { return 2 }
@@ -117,7 +119,8 @@ package final class Suite {
         guard let footprint else { return }
         progress.say("removing the topics and keys of this run (\(footprint.tag))")
         do throws(LoadGenError) {
-            try footprint.remove()
+            // Only a run that reached its end knows every key that it wrote.
+            try footprint.remove(only: report.verification == nil ? nil : ledgers.flatMap(\.touched))
         } catch {
             progress.say("they are not all gone, the next run goes on with that: \(error)")
         }
@@ -137,6 +140,9 @@ package final class Suite {
                 "the members are \(cluster.grpcEndpoints.joined(separator: ", ")). This run writes "
                     + "topics that end with -\(codec.tagText) and keys that begin with \(codec.tagText), as fast as "
                     + "the cluster takes them, and removes them at its end")
+            if cluster.respEndpoints.isEmpty {
+                progress.say("no member tells a RESP address, so keys go over gRPC, which is slower")
+            }
             footprint = try Footprint(in: cluster, tag: codec.tagText) { progress.say($0) }
         }
         if plan.runsScenarios, !plan.isHeadlineOnly { try skipList() }
@@ -237,10 +243,15 @@ package final class Suite {
     private func keyValuePlan(
         _ endpoints: [SocketAddress], _ name: String, _ seconds: Double
     ) -> KeyValuePlan {
-        KeyValuePlan(
+        var keys: KeyValuePlan = KeyValuePlan(
             endpoints: endpoints, target: name, clients: plan.clients,
             threads: max(1, report.environment.vcpus / 2), warmupSeconds: plan.warmupSeconds, windowSeconds: seconds,
             seed: codec.seed)
+        if endpoints.isEmpty {
+            keys.grpc = target.grpcEndpoints
+            keys.target = "the leader, by the Swift client"
+        }
+        return keys
     }
 
     /// The leader of the key-value group, or every endpoint when nobody can tell.
@@ -255,7 +266,8 @@ package final class Suite {
         try footprint?.cover { $0.written = KeyValueScenario.keys }
         let live = LiveCounters()
         progress.begin(
-            "kv_write", "\(plan.clients) clients, closed loop", seconds: plan.warmupSeconds + plan.writeSeconds,
+            "kv_write", "\(NumberText.counted(plan.clients, "client")), closed loop",
+            seconds: plan.warmupSeconds + plan.writeSeconds,
             live: live)
         costs.begin(live)
         let written = try KeyValueScenario.write(try leaderPlan(plan.writeSeconds), codec: codec, live: live)
@@ -283,7 +295,8 @@ package final class Suite {
     private func readKeys(_ scenario: String, _ reads: KeyValuePlan) throws(LoadGenError) {
         let live = LiveCounters()
         progress.begin(
-            scenario, "\(plan.clients) clients, linearizable", seconds: reads.warmupSeconds + reads.windowSeconds,
+            scenario, "\(NumberText.counted(plan.clients, "client")), linearizable",
+            seconds: reads.warmupSeconds + reads.windowSeconds,
             live: live)
         costs.begin(live)
         let read = try KeyValueScenario.read(reads, scenario: scenario, codec: codec, ledgers: ledgers, live: live)

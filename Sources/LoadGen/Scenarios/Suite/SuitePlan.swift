@@ -84,6 +84,31 @@ package struct SuitePlan: Hashable, Sendable {
         failoverConnections = 128
     }
 
+    /// About how long the run takes: its windows, and what starting, preloading and reading back usually add. Nil
+    /// where that depends on the cluster alone.
+    /// - Parameter isEmbedded: whether LoadGen starts the cluster.
+    package func expectedSeconds(isEmbedded: Bool) -> Double? {
+        let frame: Double = isEmbedded ? 5 : 2
+        let writes: Double = warmupSeconds + writeSeconds
+        let rows: Double = isHeadlineOnly ? 0 : Double(Suite.brokerSteps) * (rowWarmupSeconds + rowSeconds)
+        // What was ingested is read back.
+        let topics: Double = 1.5 * (warmupSeconds + ingestSeconds) + rows
+        let faults: Double = Double(trials) * (settleSeconds + 1.2)
+        switch kind {
+        case .main, .quick:
+            let reads: Double = (kind == .main ? 2 : 1) * (warmupSeconds + readSeconds)
+            let hasFaults: Bool = isEmbedded && injectsFaults && nodes > 2
+            return frame + (kind == .main ? 6 : 1) + topics + writes + reads + (hasFaults ? faults : 0)
+        case .broker: return frame + topics
+        case .failover: return frame + faults
+        case .chaos, .soak: return frame + 1.1 * chaosSeconds
+        case .run: return frame + writes + (workload.map { $0.workload.mix == nil ? 2 : Double($0.keys) / 20_000 } ?? 0)
+        case .search, .sweep:
+            return rates.map { frame + $0.expectedSeconds }
+        case .groups, .partitions: return nil
+        }
+    }
+
     package var runsScenarios: Bool { kind == .main || kind == .quick }
     /// Whether the run loads the cluster only to test faults.
     var isAboutFaults: Bool { kind == .failover || kind == .chaos }

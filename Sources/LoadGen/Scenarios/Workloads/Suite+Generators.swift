@@ -85,7 +85,8 @@ extension Suite {
         let later = Double(merged.startedMilliseconds - own.startedMilliseconds) / 1000
         var course = own
         course.scenarios = merged.scenarios.map { scenario in
-            var moved = ScenarioSeries(scenario: scenario.scenario, loop: scenario.loop)
+            var moved = ScenarioSeries(
+                scenario: scenario.scenario, loop: scenario.loop, stepSeconds: scenario.stepSeconds)
             for var point in scenario.points {
                 point.fromSeconds += later
                 moved.append(point)

@@ -111,24 +111,14 @@ extension Suite {
 
     private func mixKeys(_ workload: WorkloadPlan) throws(LoadGenError) {
         let target = try leaderPlan(plan.writeSeconds)
-        let clients = try writeKeys(workload, target)
+        let clients = try writeKeys(workload, target, seconds: plan.warmupSeconds + plan.writeSeconds)
         try meetOthers()
-        let note = "\(plan.clients) clients" + (workload.rate.map { ", \(NumberText.rate($0))/s" } ?? ", closed loop")
+        let note =
+            NumberText.counted(plan.clients, "client")
+            + (workload.rate.map { ", \(NumberText.rate($0))/s" } ?? ", closed loop")
         let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
-        let shares = target.shares
-        let outcomes = try KeyValueScenario.run(
-            zip(shares, clients).enumerated().map { index, part in
-                var loop = target.loop(part.0)
-                loop.pace = workload.rate.map {
-                    Pace(arrivals: .poisson(seed: codec.seed ^ UInt64(index)), perSecond: $0 / Double(shares.count))
-                }
-                return (loop, part.1)
-            }, live: live)
-        ledgers += outcomes.map(\.workload.ledger)
-        let parts = workload.distribution == .uniform ? "" : " in each thread's part"
-        let title =
-            "\(workload.mix.text) over RESP to \(target.target); \(NumberText.grouped(UInt64(workload.keys))) keys, "
-            + "\(workload.distribution.text)\(parts); values of \(codec.valueBytes) B, those read are checked"
+        let outcomes: [ClosedLoopOutcome<MixedClients>] = try mix(clients, target, rate: workload.rate, live: live)
+        let title: String = self.title(of: workload, target)
         let (row, error) = (workload.workload.row, outcomes.lazy.compactMap(\.firstError).first)
         if let rate = workload.rate {
             let point = RateTrial(rate, outcomes).point()
@@ -139,8 +129,37 @@ extension Suite {
         } else {
             conclude(workload, KeyValueScenario.result(row, "mixed", title, target, codec, outcomes), error)
         }
+        check(outcomes.map(\.workload), of: workload)
+    }
+
+    /// Runs the clients of each thread for one window.
+    /// - Parameter rate: of all threads together; nil for a closed loop.
+    func mix(
+        _ clients: [MixedClients], _ target: KeyValuePlan, rate: Double?, live: LiveCounters
+    ) throws(LoadGenError) -> [ClosedLoopOutcome<MixedClients>] {
+        let shares: [Range<Int>] = target.shares
+        return try KeyValueScenario.run(
+            zip(shares, clients).enumerated().map { index, part in
+                var loop = target.loop(part.0)
+                loop.pace = rate.map {
+                    Pace(arrivals: .poisson(seed: codec.seed ^ UInt64(index)), perSecond: $0 / Double(shares.count))
+                }
+                return (loop, part.1)
+            }, grpc: target.grpc, live: live)
+    }
+
+    func title(of workload: WorkloadPlan, _ target: KeyValuePlan) -> String {
+        let parts: String = workload.distribution == .uniform ? "" : " in each thread's part"
+        return "\(workload.mix.text) over \(target.frontEnd) to \(target.target); "
+            + "\(NumberText.grouped(UInt64(workload.keys))) keys, \(workload.distribution.text)\(parts); "
+            + "values of \(codec.valueBytes) B, those read are checked"
+    }
+
+    /// Adds the checks of what the clients read, and keeps what they wrote for the verification.
+    func check(_ clients: [MixedClients], of workload: WorkloadPlan) {
+        ledgers += clients.map(\.ledger)
         if workload.mix.insert > 0 {
-            let ranOut = outcomes.contains(where: \.workload.ranOut)
+            let ranOut = clients.contains(where: \.ranOut)
             report.checks.append(
                 Check(
                     "enough_new_keys", passed: !ranOut,
@@ -148,7 +167,7 @@ extension Suite {
                         ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
                         : "every insert wrote a new key"))
         }
-        checkValues(row, outcomes.map(\.workload.findings))
+        checkValues(workload.workload.row, clients.map(\.findings))
     }
 
     /// New keys that each thread may write.
@@ -161,15 +180,17 @@ extension Suite {
     }
 
     /// Preloads the keys. Their number is rounded down to a multiple of the number of threads.
+    /// - Parameter seconds: how long the clients may insert new keys afterwards.
     /// - Returns: the clients of each thread, which know what they wrote.
-    private func writeKeys(
-        _ workload: WorkloadPlan, _ target: KeyValuePlan
+    func writeKeys(
+        _ workload: WorkloadPlan, _ target: KeyValuePlan, seconds: Double
     ) throws(LoadGenError) -> [MixedClients] {
         var loading = target
         loading.warmupSeconds = 0
+        loading.giveUpSeconds = nil
         loading.windowSeconds = Self.preparationSecondsMax
         let shares = loading.shares
-        let room = Self.insertRoom(workload, seconds: plan.warmupSeconds + plan.writeSeconds, threads: shares.count)
+        let room = Self.insertRoom(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
         try footprint?.cover { $0.written = (keys + room) * UInt32(shares.count) }
         let live = LiveCounters()
@@ -182,7 +203,7 @@ extension Suite {
                     MixedClients(
                         codec: codec, keys: first..<first + keys, room: room, clients: clients, seed: plan.seed)
                 )
-            }, live: live)
+            }, grpc: target.grpc, live: live)
         var clients = outcomes.map(\.workload)
         for index in clients.indices {
             guard clients[index].isExhausted else {

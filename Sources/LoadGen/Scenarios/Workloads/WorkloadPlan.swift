@@ -5,7 +5,7 @@ import LabKit
 package import LoadCore
 import UserInput
 
-/// What is loaded. Letters are those of YCSB's core workloads.
+/// What `run`, `search` and `sweep` load. Letters are those of YCSB's core workloads.
 package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case produce, consume, e2e, backlog, fanout
     case keysA = "kv-a"
@@ -14,32 +14,52 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
     case keysD = "kv-d"
     case keysF = "kv-f"
     case put, get
+    // Other names of e2e, put and get. A result has the name that was typed.
+    case deliver
+    case keyWrite = "kv_write"
+    case keyRead = "kv_read"
+
+    /// Each workload once, under the name that help and documents use.
+    package static let listed: [Workload] = [
+        .produce, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA, .keysB, .keysC, .keysD, .keysF,
+    ]
+    /// Each workload once, under the name that the results of `suite full` have.
+    package static let distinct: [Workload] = allCases.filter { ![.deliver, .keyWrite, .keyRead].contains($0) }
+
+    package static var allValueStrings: [String] {
+        listed.map(\.row) + allCases.map(\.rawValue).filter { name in !listed.contains { $0.row == name } }
+    }
+
+    /// The part of a command's help that explains the names.
+    package static var help: String {
+        listed.map { "\($0.row): \($0.summary)\n" }.joined() + "e2e, put and get mean deliver, kv_write and kv_read."
+    }
 
     /// Nil for topic workloads.
     package var mix: KeyValueMix? {
         switch self {
-        case .produce, .consume, .e2e, .backlog, .fanout: nil
+        case .produce, .consume, .e2e, .deliver, .backlog, .fanout: nil
         case .keysA: KeyValueMix(read: 50, update: 50)
         case .keysB: KeyValueMix(read: 95, update: 5)
-        case .keysC, .get: KeyValueMix(read: 100)
+        case .keysC, .get, .keyRead: KeyValueMix(read: 100)
         case .keysD: KeyValueMix(read: 95, insert: 5)
         case .keysF: KeyValueMix(read: 50, modify: 50)
-        case .put: KeyValueMix(update: 100)
+        case .put, .keyWrite: KeyValueMix(update: 100)
         }
     }
 
     var distribution: KeyDistribution {
         switch self {
-        case .put, .get: .uniform
+        case .put, .get, .keyWrite, .keyRead: .uniform
         case .keysD: .latest(skew: KeyDistribution.usualSkew)
         default: .zipf(skew: KeyDistribution.usualSkew)
         }
     }
 
     /// Whether the workload always runs at a given rate. A closed loop would only measure queueing time.
-    var needsRate: Bool { self == .e2e || self == .fanout }
+    var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
-    var reads: Bool { self == .consume || self == .backlog }
+    package var reads: Bool { self == .consume || self == .backlog }
 
     /// The workload's name in results.
     package var row: String { rawValue.replacing("-", with: "_") }
@@ -49,14 +69,15 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         switch self {
         case .produce: "batches of records to the partitions of a topic"
         case .consume: "a filled topic, read record by record by one reader"
-        case .e2e: "from when a batch is due until a reader that follows its partition has it"
+        case .e2e, .deliver: "from when a batch is due until a reader that follows its partition has it"
         case .backlog: "a filled topic, read to its end in batches by a reader for each partition"
-        case .fanout: "as e2e, until each of several readers has it"
+        case .fanout: "as deliver, until each of several readers has it"
         default: (mix?.text ?? "") + "; keys: " + distribution.text
         }
     }
 
-    package init?(argument: String) { self.init(typed: argument) }
+    /// Also takes `delivery`, as a suite calls its row.
+    package init?(argument: String) { self.init(typed: argument == "delivery" ? "deliver" : argument) }
 }
 
 /// What a producer waits for.
@@ -105,7 +126,7 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(
         help: """
             Operations due per second: an open loop with Poisson arrivals, whose latencies count from the due moment \
-            (default: as fast as --clients get their answers; e2e and fanout: 10k).
+            (default: as fast as --clients get their answers; deliver and fanout: 10k).
             """)
     package var rate: String?
 

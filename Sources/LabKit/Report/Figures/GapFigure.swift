@@ -1,0 +1,48 @@
+// One trial of a failover, millisecond by millisecond: the running count of acknowledged writes, with the fault and the
+// gap marked.
+
+/// The acknowledged writes around one fault.
+struct GapFigure {
+    let timeline: FailoverResult.Timeline
+    let gapSeconds: Double
+    let fault: String
+
+    private static let left: Double = 52
+    private static let right: Double = 456
+    private static let top: Double = 36
+    private static let bottom: Double = 170
+
+    var drawing: Drawing {
+        var drawing: Drawing = Drawing(width: 480, height: 204, label: "acknowledged writes around the fault")
+        let step: Double = timeline.stepSeconds * 1000
+        let from: Double = timeline.fromSeconds * 1000
+        let until: Double = from + step * Double(timeline.acknowledged.count)
+        let time: Scale = Scale(.linear, from...max(from, until), from: Self.left, to: Self.right)
+        let total: Double = timeline.acknowledged.reduce(0) { $0 + Double($1) }
+        let count: Scale = Scale.fromZero(to: total, from: Self.bottom, to: Self.top)
+        let begin: Double = time.place(timeline.gapFromSeconds * 1000)
+        let end: Double = time.place((timeline.gapFromSeconds + gapSeconds) * 1000)
+        drawing.rectangle("fault", (begin, Self.top), (end, Self.bottom))
+        drawing.text("strong", "writes acknowledged so far", (Self.left, 12))
+        for tick in count.ticks(4) {
+            drawing.line("rule", (Self.left, count.place(tick)), (Self.right, count.place(tick)))
+            drawing.text("", Scale.label(tick, .count), (Self.left - 5, count.place(tick) + 4), .end)
+        }
+        for tick in time.ticks(8) {
+            drawing.line("axis", (time.place(tick), Self.bottom), (time.place(tick), Self.bottom + 3))
+            drawing.text("", Scale.label(tick, .seconds), (time.place(tick), Self.bottom + 15), .middle)
+        }
+        drawing.text("", "milliseconds since the \(fault)", ((Self.left + Self.right) / 2, Self.bottom + 30), .middle)
+        drawing.line("axis", (time.place(0), Self.top), (time.place(0), Self.bottom))
+        let label: String = "no answer for \(NumberText.milliseconds(gapSeconds)) ms"
+        drawing.text("c2", label, ((begin + end) / 2, Self.top - 6), .middle)
+        var sum: Double = 0
+        var points: [Drawing.Point?] = [(x: Self.left, y: Self.bottom)]
+        for (index, acknowledged) in timeline.acknowledged.enumerated() {
+            sum += Double(acknowledged)
+            points.append((x: time.place(from + step * Double(index + 1)), y: count.place(sum)))
+        }
+        drawing.curve("c1", points)
+        return drawing
+    }
+}

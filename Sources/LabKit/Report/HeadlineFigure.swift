@@ -1,0 +1,181 @@
+// The figures that a report leads with, each beside its target and the machine's floor. They are derived from the other
+// fields of a run, so runs of older versions have them too. A missed target does not change the verdict.
+
+/// One headline figure of a run.
+public struct HeadlineFigure: Encodable, Hashable, Sendable {
+    /// What was measured.
+    public enum Kind: String, Encodable, CaseIterable, Sendable {
+        /// Puts and gets of one thread on the memtable's skip list, in key order.
+        case skipListPut = "skip_list_put", skipListGet = "skip_list_get"
+        /// Acknowledged records, acknowledged writes of keys, and the longest gap after a killed leader.
+        case ingest, writes, failover
+
+        /// Strata's goal for three nodes on two cores with fsync: a least rate, or for a failover the most seconds.
+        public var target: Double {
+            switch self {
+            case .skipListPut: 1_700_000
+            case .skipListGet: 3_900_000
+            case .ingest: 100_000
+            case .writes: 2960
+            case .failover: 0.55
+            }
+        }
+
+        /// The heading. Puts and gets of the skip list share one.
+        var subject: String {
+            switch self {
+            case .skipListPut, .skipListGet: "Skip list"
+            case .ingest: "Ingest"
+            case .writes: "Writes"
+            case .failover: "Failover"
+            }
+        }
+
+        fileprivate var unitText: String {
+            switch self {
+            case .skipListPut: "puts/s"
+            case .skipListGet: "gets/s"
+            case .ingest: "records/s"
+            case .writes: "writes/s"
+            case .failover: "ms"
+            }
+        }
+    }
+
+    /// The unit of a number.
+    public enum Unit: String, Encodable, Sendable {
+        /// A rate, of which more is better, and a time, of which less is.
+        case perSecond = "per_second", seconds
+    }
+
+    /// What was measured.
+    public let figure: Kind
+    /// The measured number.
+    public let value: Double
+    /// The unit of `value` and `target`.
+    public let unit: Unit
+    /// See ``Kind/target``.
+    public let target: Double
+    /// Whether the value is on the good side of the target.
+    public private(set) var met: Bool
+    /// The 99th percentile of the service time, for ingest that of a batch.
+    public private(set) var p99Seconds: Double?
+    /// What the machine alone needs for the same work; nil if it was not measured.
+    public private(set) var floor: Double?
+    /// The unit of `floor`.
+    public private(set) var floorUnit: Unit?
+    /// For people: how the value was measured, and what the floor consists of.
+    private(set) var note: String = ""
+    private var floorNote: String = ""
+
+    private enum CodingKeys: String, CodingKey {
+        case figure, value, unit, target, met, p99Seconds, floor, floorUnit
+    }
+
+    private init(_ figure: Kind, _ value: Double) {
+        self.figure = figure
+        self.value = value
+        unit = figure == .failover ? .seconds : .perSecond
+        target = figure.target
+        met = figure == .failover ? value < figure.target : value >= figure.target
+    }
+
+    /// The figures that `report` has, in printing order. Rates count only from the suites for which targets are set.
+    public static func all(of report: RunReport) -> [HeadlineFigure] {
+        Kind.allCases.compactMap { kind in
+            switch kind {
+            case .skipListPut: copying(kind, "skiplist_put", copies: 1, report)
+            case .skipListGet: copying(kind, "skiplist_get", copies: 1, report)
+            case .ingest: copying(kind, "ingest", copies: max(1, min(report.nodes, 3)), report)
+            case .writes: writes(report)
+            case .failover: failover(report)
+            }
+        }
+    }
+
+    private static func result(_ scenario: String, _ report: RunReport) -> ScenarioResult? {
+        guard report.isSuite || report.suite == "broker" else { return nil }
+        return report.scenarios.first { $0.scenario == scenario }
+    }
+
+    /// A rate whose floor is the time to copy its payload. A get copies nothing and has none.
+    private static func copying(_ kind: Kind, _ scenario: String, copies: Int, _ report: RunReport) -> HeadlineFigure? {
+        guard let result = result(scenario, report) else { return nil }
+        var figure: HeadlineFigure = HeadlineFigure(kind, result.operationsPerSecond)
+        figure.p99Seconds = result.service?.value(at: 0.99)
+        figure.note = figure.p99Seconds.map { "p99 \(NumberText.milliseconds($0)) ms a batch" } ?? ""
+        if kind != .ingest { figure.note = "one thread, in key order" }
+        guard kind != .skipListGet, let memcpy = report.machineFloors?.memcpyBytesPerSecond else { return figure }
+        let floor: Double = memcpy * result.operationsPerSecond / result.payloadBytesPerSecond / Double(copies)
+        guard floor.isFinite else { return figure }
+        (figure.floor, figure.floorUnit) = (floor, .perSecond)
+        figure.floorNote = copies == 1 ? "memcpy alone" : "memcpy to \(copies) replicas"
+        return figure
+    }
+
+    /// A write goes to the leader, from there to a follower, and to the disk.
+    private static func writes(_ report: RunReport) -> HeadlineFigure? {
+        guard let result = result("kv_write", report) else { return nil }
+        var figure: HeadlineFigure = HeadlineFigure(.writes, result.operationsPerSecond)
+        figure.p99Seconds = result.service?.value(at: 0.99)
+        figure.note = "p99 \(NumberText.milliseconds(figure.p99Seconds)) ms, \(result.clientsText)"
+        if let frontEnd = result.frontEnd { figure.note += ", \(frontEnd)" }
+        figure.setFloor(syncs: 1, roundTrips: report.nodes > 1 ? 2 : 1, report)
+        return figure
+    }
+
+    /// Pre-vote, vote, the new leader's first entry and the client's write are round trips; the vote and the entry are
+    /// synced.
+    private static func failover(_ report: RunReport) -> HeadlineFigure? {
+        guard let result = report.failover, result.fault == "kill", let gap = result.gaps.maximum else { return nil }
+        var figure: HeadlineFigure = HeadlineFigure(.failover, gap)
+        figure.note = result.trials.count == 1 ? "gap after one kill" : "longest gap of \(result.trials.count) kills"
+        if result.isCensored {
+            figure.met = false
+            figure.note = "or more: writes did not come back"
+        }
+        figure.setFloor(syncs: 2, roundTrips: 4, report)
+        return figure
+    }
+
+    private mutating func setFloor(syncs: Int, roundTrips: Int, _ report: RunReport) {
+        guard let sync = report.floor?.p50Seconds else { return }
+        let roundTrip: Double? = report.machineFloors?.loopback?.p50Seconds
+        (floor, floorUnit) = (Double(syncs) * sync + Double(roundTrips) * (roundTrip ?? 0), .seconds)
+        floorNote = NumberText.counted(syncs, "sync")
+        if roundTrip != nil { floorNote += " + " + NumberText.counted(roundTrips, "round trip") }
+    }
+
+    /// `12 140` and `writes/s`.
+    var valueText: (number: String, unit: String) {
+        (unit == .seconds ? NumberText.milliseconds(value) : NumberText.rate(value), figure.unitText)
+    }
+
+    /// `≥ 2 960`, `< 550 ms`.
+    var targetText: String {
+        unit == .seconds ? "< \(NumberText.milliseconds(target)) ms" : "≥ \(NumberText.rate(target))"
+    }
+
+    /// `0.16 ms: 1 sync + 2 round trips`.
+    var floorText: String? {
+        guard let floor else { return nil }
+        let number: String =
+            floorUnit == .seconds ? NumberText.milliseconds(floor) + " ms" : Scale.label(floor, .count) + "/s"
+        return "\(number): \(floorNote)"
+    }
+}
+
+extension RunReport {
+    /// Whether this is the main suite or its short form, which measure all headline figures.
+    public var isSuite: Bool { suite == "main" || suite == "quick" }
+
+    /// The headline figures under their headings. A suite also lists the headings that it has no figure for.
+    var headline: [(subject: String, figures: [HeadlineFigure])] {
+        let all: [HeadlineFigure] = HeadlineFigure.all(of: self)
+        let subjects: [String] = HeadlineFigure.Kind.allCases.filter { $0 != .skipListGet }.map(\.subject)
+        return subjects.compactMap { subject in
+            let figures: [HeadlineFigure] = all.filter { $0.figure.subject == subject }
+            return figures.isEmpty && !isSuite ? nil : (subject, figures)
+        }
+    }
+}

@@ -1,0 +1,29 @@
+// `run`, `search` and `sweep` take the same names, and results keep the name that was typed.
+import ArgumentParser
+import SuiteTraits
+import Testing
+
+@testable import LabScenarios
+@testable import LoadCore
+
+@Suite(.shared) struct WorkloadNamesTests {
+    @Test(arguments: Workload.allValueStrings) func everyCommandKnowsEveryName(name: String) throws {
+        let workload = try WorkloadOptions.parse([name]).workload
+        #expect(workload.row == name.replacing("-", with: "_"))
+        let rate = try RateOptions.parse([name])
+        let suite = SuitePlan(.search, seed: 1, command: [])
+        if workload.reads {
+            #expect(throws: LoadGenError.self) { try rate.plan(isSearch: true, rates: nil, suite) }
+        } else {
+            let plan = try rate.plan(isSearch: true, rates: nil, suite)
+            #expect(plan.name == workload.row && plan.workload.isAboutKeys == (workload.mix != nil))
+        }
+    }
+
+    @Test func olderNamesMeanTheSame() {
+        for (older, listed) in [(Workload.put, Workload.keyWrite), (.get, .keyRead), (.e2e, .deliver)] {
+            #expect(older.summary == listed.summary && older.needsRate == listed.needsRate)
+        }
+        #expect(Workload.listed.count == Workload.distinct.count)
+    }
+}
