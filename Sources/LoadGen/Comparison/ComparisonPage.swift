@@ -21,24 +21,26 @@ package enum ComparisonPage {
     private static func forest(_ result: ComparisonReport) -> String {
         let rows: [ComparisonRow] = result.rows
         let axis = RatioAxis(rows)
+        // With one pair, the heads of the columns name both sides.
+        let sides: [Page.Column] = result.isOnePair ? [] : [Page.Column("compared", isText: true)]
         let columns: [Page.Column] = [
-            Page.Column("row", isText: true), Page.Column("compared", isText: true, isExtra: result.isOnePair),
             Page.Column(result.baselineName, isExtra: true), Page.Column(result.otherName, isExtra: true),
-            Page.Column(axis: axis.head), Page.Column("ratio"),
-            Page.Column("interval", isExtra: true), Page.Column("noise ±", isExtra: true),
-            Page.Column("p", isExtra: true), Page.Column("verdict", isText: true),
+            Page.Column(axis: axis.head), Page.Column("ratio"), Page.Column("interval", isExtra: true),
+            Page.Column("noise ±", isExtra: true), Page.Column("p", isExtra: true),
+            Page.Column("verdict", isText: true),
         ]
         return Page.table(
-            columns,
-            rows.map { row in
+            [Page.Column("row", isText: true)] + sides + columns,
+            rows.map { (row: ComparisonRow) -> [String] in
                 let unit = row.quantity.rawValue
-                return [
-                    Page.escaped(row.row), Page.escaped("\(row.otherSide) by \(row.baselineSide)"),
+                let pair: [String] = sides.isEmpty ? [] : [Page.escaped("\(row.otherSide) by \(row.baselineSide)")]
+                let figures: [String] = [
                     "\(ComparisonText.figure(row.baseline)) \(unit)", "\(ComparisonText.figure(row.other)) \(unit)",
                     axis.plot(row).inline, NumberText.fixed(row.ratio, 2), ComparisonText.interval(row),
                     row.noise.map(ComparisonText.percent) ?? "–", Page.escaped(ComparisonText.probability(row)),
                     "<span class=\"\(row.verdict.rawValue)\">\(Page.escaped(ComparisonText.verdict(row)))</span>",
                 ]
+                return [Page.escaped(row.row)] + pair + figures
             })
     }
 
