@@ -144,9 +144,7 @@ package final class ClientLoop<Workload: ClosedLoopWorkload>: Sendable {
         live.record(now - min(due ?? begun, now))
         state.withLock { state in
             if let due { state.outcome.done.append(Acknowledgement(due: due, completed: now)) }
-            if window.contains(now) { state.outcome.counts.ok += 1 }
-            // An answer after the window is no part of the rate, but its client waited for it.
-            if now >= window.lowerBound { state.outcome.service.record(now - begun) }
+            if state.outcome.service.record(from: begun, to: now, in: window) { state.outcome.counts.ok += 1 }
             live.show(state.outcome.service)
         }
     }
