@@ -43,6 +43,12 @@ import Testing
         #expect(first.headers.count == RecordPreview.headersMax && first.headerCount == 50)
     }
 
+    @Test func headersCountAgainstTheBytesThatAreRead() async throws {
+        let headers = Array(repeating: RecordHeader(key: "", value: nil), count: 60_000)
+        let records = try await newest(broker(with: Array(repeating: [[1]], count: 5), headers: headers))
+        #expect(records.map(\.offset) == [4, 3, 2])
+    }
+
     @Test func aFailedReadIsNoEmptyPartition() async {
         let broker = broker(with: [[[1]]])
         broker.failFetches(with: .unavailable("behind"), times: 1)

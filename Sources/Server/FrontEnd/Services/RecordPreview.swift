@@ -3,6 +3,7 @@
 package import Broker
 import Cluster
 import Records
+import Synchronization
 
 /// The beginning of one record.
 package struct RecordPreview: Hashable, Sendable {
@@ -36,8 +37,11 @@ package struct RecordPreview: Hashable, Sendable {
 
     package static let recordsMax: Int = 20
     package static let headersMax: Int = 8
-    /// No further batch is read after this many bytes of stored batches and of their keys and values.
+    /// No further batch is read after this many bytes of stored batches and of their decoded records.
     package static let readBytesMax: Int = 4 * 1024 * 1024
+    /// The most partitions that a node reads for previews at a time.
+    package static let readsMax: Int = 64
+    private static let reads: Atomic<Int> = Atomic(0)
 
     package let offset: UInt64
     /// Milliseconds since 1970.
@@ -70,6 +74,8 @@ package struct RecordPreview: Hashable, Sendable {
     package static func newest(
         of topic: String, partition: UInt32, in broker: any BrokerService, within milliseconds: Int64
     ) async throws -> [RecordPreview] {
+        defer { reads.subtract(1, ordering: .relaxed) }
+        guard reads.add(1, ordering: .relaxed).newValue <= readsMax else { throw RequestError.tooManyReads }
         let deadline: ContinuousClock.Instant = .now + .milliseconds(milliseconds)
         let offsets: PartitionOffsets = try await PendingRequests.shared.run(.read, within: milliseconds) {
             broker.offsets(topic: topic, partition: partition, from: .any, completion: $0)
@@ -118,6 +124,9 @@ package struct RecordPreview: Hashable, Sendable {
                 var reader: RecordReader = try batch.reader()
                 while let record: Record = try reader.next() {
                     bytes += (record.key?.count ?? 0) + (record.value?.count ?? 0)
+                    for header in record.headers {
+                        bytes += MemoryLayout<RecordHeader>.stride + header.key.utf8.count + (header.value?.count ?? 0)
+                    }
                     guard wanted.contains(record.offset), wanted.upperBound - record.offset <= count else { continue }
                     records.append(RecordPreview(record))
                 }
