@@ -111,22 +111,7 @@ public struct GroupCoordinator: Sendable {
 
     private mutating func apply(_ join: ClassicJoin) throws(GroupError) {
         let limits = limits
-        try limits.check(group: join.group)
-        try limits.check(member: join.memberID, instance: join.instanceID)
-        try limits.check(names: join.clientID, join.clientHost, join.protocolType)
-        try limits.check(sessionTimeoutMs: join.sessionTimeoutMs)
-        guard !join.protocols.isEmpty, !join.protocolType.isEmpty else {
-            throw .inconsistentProtocol(group: join.group, reason: "it names no protocol")
-        }
-        guard join.protocols.count <= limits.classicProtocolsMax else {
-            throw .limitExceeded("protocols of a member", max: limits.classicProtocolsMax)
-        }
-        for offered in join.protocols {
-            try limits.check(names: offered.name)
-            guard offered.metadata.count <= limits.classicMetadataBytesMax else {
-                throw .limitExceeded("bytes of a protocol's metadata", max: limits.classicMetadataBytesMax)
-            }
-        }
+        try limits.check(join)
         try update(join.group, member: join.memberID, creatingAt: join.time) { group throws(GroupError) in
             try group.join(join, limits: limits)
         }

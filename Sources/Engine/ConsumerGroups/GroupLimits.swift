@@ -63,6 +63,26 @@ public struct GroupLimits: Hashable, Sendable {
             throw .invalidSessionTimeout(milliseconds: milliseconds, allowed: sessionTimeoutMs)
         }
     }
+
+    /// Checks everything about a join that does not depend on its group.
+    package func check(_ join: ClassicJoin) throws(GroupError) {
+        try check(group: join.group)
+        try check(member: join.memberID, instance: join.instanceID)
+        try check(names: join.clientID, join.clientHost, join.protocolType)
+        try check(sessionTimeoutMs: join.sessionTimeoutMs)
+        guard !join.protocols.isEmpty, !join.protocolType.isEmpty else {
+            throw .inconsistentProtocol(group: join.group, reason: "it names no protocol")
+        }
+        guard join.protocols.count <= classicProtocolsMax else {
+            throw .limitExceeded("protocols of a member", max: classicProtocolsMax)
+        }
+        for offered in join.protocols {
+            try check(names: offered.name)
+            guard offered.metadata.count <= classicMetadataBytesMax else {
+                throw .limitExceeded("bytes of a protocol's metadata", max: classicMetadataBytesMax)
+            }
+        }
+    }
 }
 
 extension UInt64 {
