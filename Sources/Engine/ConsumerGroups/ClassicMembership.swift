@@ -242,13 +242,18 @@ struct ClassicMembership: Hashable, Sendable {
         members.values.first { $0.instanceID == instance }
     }
 
+    /// Throws if the instance id belongs to another member.
+    func checkInstance(_ instance: String?, of id: String) throws(GroupError) {
+        if let instance, let holder = holder(of: instance), holder.id != id {
+            throw .fencedInstanceID(instance: instance, member: holder.id)
+        }
+    }
+
     /// Returns the member if its request carries the current generation.
     func member(
         _ id: String, instance: String?, generation: Int32, group: String
     ) throws(GroupError) -> ClassicMember {
-        if let instance, let holder = holder(of: instance), holder.id != id {
-            throw .fencedInstanceID(instance: instance, member: holder.id)
-        }
+        try checkInstance(instance, of: id)
         guard let member = members[id] else { throw .unknownMember(group: group, member: id) }
         guard generation == self.generation else {
             throw .illegalGeneration(group: group, generation: generation, current: self.generation)

@@ -167,6 +167,12 @@ extension GroupCoordinator {
         if classic.phase == .preparing { throw .rebalanceInProgress(group: group) }
     }
 
+    /// Refuses a classic member whose instance id a newer member has taken over. If it were only told that it is
+    /// unknown, it would join again and take the id back.
+    package func checkInstance(_ instanceID: String?, of name: GroupMemberName) throws(GroupError) {
+        try groups[name.group]?.classic.checkInstance(instanceID, of: name.member)
+    }
+
     /// When the leader proposes the next ``GroupCommand/tick(_:)``, apart from silent members.
     ///
     /// - Complexity: linear in groups and members; ask about once in 100 ms.
@@ -246,7 +252,31 @@ extension GroupCoordinator {
             epoch: isClassic ? group.classic.generation : group.consumer.epoch,
             assignor: isClassic ? group.classic.protocolName : group.consumer.assignor.rawValue,
             protocolType: isClassic ? group.classic.protocolType : "consumer",
-            members: (isClassic ? group.classic.descriptions : group.consumer.descriptions).sorted { $0.id < $1.id })
+            members: (isClassic ? group.classic.descriptions(limits) : group.consumer.descriptions)
+                .sorted { $0.id < $1.id })
+    }
+}
+
+extension GroupDescription {
+    /// Fills in the partitions of Kafka's consumers, whose assignments name topics.
+    /// - Parameter layout: describes the topic with a name; nil if there is none.
+    package func resolvingAssignments(by layout: (String) -> TopicLayout?) -> GroupDescription {
+        guard type == .classic, protocolType == ConsumerProtocol.type else { return self }
+        var resolved: [GroupMemberDescription] = members
+        for place in resolved.indices {
+            var partitions: [TopicPartition] = []
+            for part in ConsumerProtocol.partitions(inAssignment: resolved[place].classicAssignment) {
+                guard let topic: TopicLayout = layout(part.topic) else { continue }
+                for number in part.numbers where number < topic.partitions {
+                    partitions.append(TopicPartition(topic: topic.id, partition: number))
+                }
+            }
+            resolved[place].assignment = PartitionSet(partitions).elements
+            resolved[place].target = resolved[place].assignment
+        }
+        return GroupDescription(
+            name: name, type: type, state: state, epoch: epoch, assignor: assignor, protocolType: protocolType,
+            members: resolved)
     }
 }
 
@@ -274,11 +304,17 @@ extension ConsumerMembership {
 }
 
 extension ClassicMembership {
-    fileprivate var descriptions: [GroupMemberDescription] {
-        members.values.map {
-            GroupMemberDescription(
-                id: $0.id, instanceID: $0.instanceID, clientID: $0.clientID, clientHost: $0.clientHost,
-                epoch: generation, classicMetadata: $0.metadata(in: protocolName), classicAssignment: $0.assignment)
+    fileprivate func descriptions(_ limits: GroupLimits) -> [GroupMemberDescription] {
+        members.values.map { member in
+            // Before the first generation, no protocol is chosen.
+            let offer: ClassicProtocol? = member.protocols.first { $0.name == protocolName } ?? member.protocols.first
+            let topics: [String] =
+                protocolType == ConsumerProtocol.type
+                ? ConsumerProtocol.topics(inSubscription: offer?.metadata ?? []) : []
+            return GroupMemberDescription(
+                id: member.id, instanceID: member.instanceID, clientID: member.clientID, clientHost: member.clientHost,
+                epoch: generation, subscribedTopics: Array(topics.prefix(limits.subscribedTopicsMax)),
+                classicMetadata: member.metadata(in: protocolName), classicAssignment: member.assignment)
         }
     }
 }

@@ -42,6 +42,10 @@ public struct NamedCommit: Hashable, Sendable {
     public var epoch: Int32
     /// The offsets.
     public var offsets: [NamedOffset]
+    /// The name of a static member of a classic group.
+    package var instanceID: String?
+    /// The least time before the offsets expire, in milliseconds; nil for the default.
+    package var retentionMs: UInt64?
 
     /// Creates one consumer's commit.
     public init(group: String, member: String? = nil, epoch: Int32 = -1, offsets: [NamedOffset]) {

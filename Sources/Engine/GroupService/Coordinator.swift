@@ -178,6 +178,7 @@ struct Leadership: Sendable {
     var time: UInt64 = 0
     private var sessions: GroupSessions
     private var spellings = GroupSpellings()
+    private var reserved: ReservedMembers = ReservedMembers()
     /// Members that a proposed tick removes. They must not be told they are alive until it is applied or refused.
     private var ending: Set<GroupMemberName> = []
     /// The members of `ending` that a tick with an unknown outcome named.
@@ -208,6 +209,14 @@ struct Leadership: Sendable {
     mutating func refusal(ofName group: String, in groups: GroupCoordinator) -> RequestError? {
         spellings.refusal(of: group, in: groups, now: now)
     }
+
+    /// Keeps a new member's id for one session time-out.
+    mutating func reserve(_ name: GroupMemberName, sessionTimeoutMs: UInt32) {
+        reserved.reserve(name, until: now + UInt64(sessionTimeoutMs))
+    }
+
+    /// Whether the id was reserved until now.
+    mutating func claim(_ name: GroupMemberName) -> Bool { reserved.claim(name, now: now) }
 
     /// A request of a member came in.
     mutating func noteContact(_ name: GroupMemberName, sessionTimeoutMs: UInt32) {

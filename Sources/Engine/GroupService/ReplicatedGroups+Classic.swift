@@ -5,9 +5,38 @@ public import Cluster
 public import ConsumerGroups
 import Storage
 
-extension ReplicatedGroups {
+extension ReplicatedGroups: ClassicGroupService {
     /// Attempts per join request. A join is retried when another rebalance starts before it is answered.
     private static let joinsMax = 3
+
+    package func findCoordinator(
+        of group: String, completion: @escaping @Sendable (Result<MemberAddress?, RequestError>) -> Void
+    ) {
+        let refuse: @Sendable (Result<MemberAddress?, RequestError>) -> Void = { result in
+            guard case .failure(.notLeader(let leader?)) = result else { return completion(result) }
+            completion(.success(leader))
+        }
+        lead(group, refuse) { _, _ -> Result<Void, RequestError> in
+            .success(())
+        } then: { _, _, _ in
+            completion(.success(nil))
+        }
+    }
+
+    package func reserveMemberID(
+        for join: ClassicJoin, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        lead(join.group, completion) { groups, leadership -> Result<Void, RequestError> in
+            if let refusal = RequestError.refusal({ () throws(GroupError) in try groups.limits.check(join) }) {
+                return .failure(refusal)
+            }
+            let name: GroupMemberName = GroupMemberName(group: join.group, member: join.memberID)
+            leadership.reserve(name, sessionTimeoutMs: join.sessionTimeoutMs)
+            return .success(())
+        } then: { _, _, _ in
+            completion(.success(()))
+        }
+    }
 
     /// Joins or rejoins a classic group. The service fills in the request's time.
     ///
@@ -26,14 +55,18 @@ extension ReplicatedGroups {
         lead(join.group, completion) { groups, leadership -> Result<GroupCommand, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }
             if groups.hasLookalike(of: name, instance: join.instanceID) { return .failure(.lookalikeMember) }
-            let most = groups.limits.sessionTimeoutMs.upperBound
-            leadership.noteContact(name, sessionTimeoutMs: min(join.sessionTimeoutMs, most))
+            if let refusal = RequestError.refusal({ () throws(GroupError) in try groups.limits.check(join) }) {
+                return .failure(refusal)
+            }
+            leadership.noteContact(name, sessionTimeoutMs: join.sessionTimeoutMs)
             var join = join
+            if leadership.claim(name) { join.isNew = true }
             join.time = leadership.time
             return .success(.classicJoin(join))
         } then: { [self] command, coordinator, _ in
-            carryOut(command, of: name, at: coordinator) { groups throws(GroupError) in
-                try groups.joinAnswer(group: name.group, member: name.member)
+            carryOut(command, of: name, at: coordinator) { groups throws(GroupError) -> ClassicAnswer<ClassicJoined> in
+                try groups.checkInstance(join.instanceID, of: name)
+                return try groups.joinAnswer(group: name.group, member: name.member)
             } completion: { [self] (result: Result<ClassicJoined, RequestError>) in
                 // The next rebalance began before this join was answered.
                 guard case .failure(let error) = result, error.isRebalance, attempts > 1 else {
@@ -130,6 +163,16 @@ extension Leadership {
 }
 
 extension RequestError {
+    /// The refusal that a check throws; nil if it passes.
+    static func refusal(_ check: () throws(GroupError) -> Void) -> RequestError? {
+        do throws(GroupError) {
+            try check()
+            return nil
+        } catch {
+            return RequestError(error)
+        }
+    }
+
     fileprivate var isRebalance: Bool {
         guard case .invalid(let kind, _) = self else { return false }
         return kind.groupErrorCode == GroupError.rebalanceInProgress(group: "").code

@@ -1,7 +1,7 @@
 // Proposes offset commits. A request's commits for one group are posted together, so they can share one thread wake-up
 // and one log entry. Each commit succeeds or fails on its own.
 public import Cluster
-import ConsumerGroups
+package import ConsumerGroups
 import Synchronization
 
 extension ReplicatedGroups {
@@ -43,19 +43,26 @@ extension ReplicatedGroups {
         let refuse: @Sendable (Result<Void, RequestError>) -> Void = { result in
             for commit in commits { answers.set(commit.place, result) }
         }
-        lead(group, refuse) { groups, leadership in
+        lead(group, refuse) { groups, leadership -> Result<(UInt64, [Int: RequestError]), RequestError> in
+            var fenced: [Int: RequestError] = [:]
             for commit in commits {
                 guard let member = commit.commit.member else { continue }
                 let name = GroupMemberName(group: group, member: member)
+                fenced[commit.place] = RequestError.refusal { () throws(GroupError) in
+                    try groups.checkInstance(commit.commit.instanceID, of: name)
+                }
                 leadership.noteClassicContact(name, generation: commit.commit.epoch, in: groups)
             }
-            return .success(leadership.time)
-        } then: { [inbox] time, coordinator, _ in
-            let proposals = commits.map { placed in
+            return .success((leadership.time, fenced))
+        } then: { [inbox] decision, coordinator, _ in
+            let (time, fenced): (UInt64, [Int: RequestError]) = decision
+            for (place, refusal) in fenced { answers.set(place, .failure(refusal)) }
+            guard fenced.count < commits.count else { return }
+            let proposals = commits.filter { fenced[$0.place] == nil }.map { placed in
                 let command = GroupCommand.commitOffsets(
                     OffsetCommit(
                         group: group, memberID: placed.commit.member, epoch: placed.commit.epoch,
-                        offsets: placed.offsets, time: time))
+                        offsets: placed.offsets, time: time, retentionMs: placed.commit.retentionMs))
                 return Self.proposal(command) { answers.set(placed.place, $0.map { _ in }) }
             }
             inbox.post(proposals, to: coordinator.group)
@@ -72,6 +79,13 @@ extension ReplicatedGroups {
                 .success(.setOffsets(OffsetCommit(group: group, offsets: offsets, time: leadership.time)))
             }
         }
+    }
+
+    package func deleteOffsets(
+        _ partitions: [TopicPartition], of group: String,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        order(group, completion) { _, _ in .success(.deleteOffsets(group: group, partitions)) }
     }
 
     /// Resolves topic names to ids. Catches up with the controller if a topic is unknown, because it may be new.

@@ -289,15 +289,25 @@ public final class ReplicatedGroups: ConsumerGroupService {
     public func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
-        look(at: group, completion) { .success($0.committedOffsets(of: group)) }
+        look(at: group, completion) { [directory] groups in
+            let offsets: [CommittedOffset] = groups.committedOffsets(of: group)
+            if Set(offsets.map(\.value.partition.topic)).allSatisfy({ directory.name(of: $0) != nil }) {
+                return .success(offsets)
+            }
+            // Offsets outlive their topic by a moment. A client that goes by names would apply them to its successor.
+            let (known, newest): (Set<UInt64>, UInt64) = directory.topicIDs
+            return .success(
+                offsets.filter { $0.value.partition.topic > newest || known.contains($0.value.partition.topic) })
+        }
     }
 
     /// Describes a group, or fails with `groupNotFound`.
     public func describe(
         _ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void
     ) {
-        look(at: group, completion) { groups in
-            groups.group(group).map { .success($0) } ?? .failure(.groupNotFound(group))
+        look(at: group, completion) { [directory] groups in
+            guard let found: GroupDescription = groups.group(group) else { return .failure(.groupNotFound(group)) }
+            return .success(found.resolvingAssignments(by: directory.layout(of:)))
         }
     }
 
@@ -309,19 +319,34 @@ public final class ReplicatedGroups: ConsumerGroupService {
     /// Lists the groups of this node's coordinators. A coordinator that can't answer is left out.
     public func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
         directory.catchUp { [self] in
-            $0.proceed(orFail: completion) { listLocal(completion) }
+            $0.proceed(orFail: completion) { list(all, completion) }
         }
     }
 
-    private func listLocal(_ completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
+    package func listCoordinated(completion: @escaping @Sendable (Result<[GroupDescription], RequestError>) -> Void) {
+        let electing: RequestError = .unavailable("a coordinator has no leader yet; try again in a moment")
+        let serving: [Coordinator] = all.filter { statuses.outage(of: $0.group) == nil }
+        guard serving.allSatisfy({ statuses.leader(of: $0.group) != nil }) else {
+            return completion(.failure(electing))
+        }
+        let led: [Coordinator] = serving.filter { ledTerm(of: $0.group) != nil }
+        list(led) { result in
+            completion(result.flatMap { $0.coordinators.count == led.count ? .success($0.groups) : .failure(electing) })
+        }
+    }
+
+    private func list(
+        _ local: [Coordinator], _ completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void
+    ) {
         let count = UInt32(directory.coordinators.count)
-        let local = all
         guard !local.isEmpty else {
             return completion(.success(GroupListing(groups: [], coordinators: [], coordinatorCount: count)))
         }
         let collected = ListingInProgress(of: local.count, coordinatorCount: count, completion)
         for coordinator in local {
-            look(at: coordinator, { collected.add($0, from: coordinator.number) }) { .success($0.allGroups) }
+            look(at: coordinator, { collected.add($0, from: coordinator.number) }) { [directory] groups in
+                .success(groups.allGroups.map { $0.resolvingAssignments(by: directory.layout(of:)) })
+            }
         }
     }
 

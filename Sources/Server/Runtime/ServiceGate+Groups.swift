@@ -63,3 +63,57 @@ extension ServiceGate: ConsumerGroupService {
     /// How far consumer groups are behind, for metrics.
     var consumerLags: [GroupLag] { current?.consumerGroups.lags ?? [] }
 }
+
+extension ServiceGate: ClassicGroupService {
+    package func findCoordinator(
+        of group: String, completion: @escaping @Sendable (Result<MemberAddress?, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.findCoordinator(of: group, completion: completion)
+    }
+
+    package func reserveMemberID(
+        for join: ClassicJoin, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.reserveMemberID(for: join, completion: completion)
+    }
+
+    package func join(
+        _ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.join(join, completion: completion)
+    }
+
+    package func sync(_ sync: ClassicSync, completion: @escaping @Sendable (Result<[UInt8], RequestError>) -> Void) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.sync(sync, completion: completion)
+    }
+
+    package func heartbeat(
+        _ name: GroupMemberName, instanceID: String?, generation: Int32,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.heartbeat(name, instanceID: instanceID, generation: generation, completion: completion)
+    }
+
+    package func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.leave(leave, completion: completion)
+    }
+
+    package func deleteOffsets(
+        _ partitions: [TopicPartition], of group: String,
+        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.deleteOffsets(partitions, of: group, completion: completion)
+    }
+
+    package func listCoordinated(completion: @escaping @Sendable (Result<[GroupDescription], RequestError>) -> Void) {
+        guard let current else { return completion(.failure(notYet)) }
+        current.consumerGroups.listCoordinated(completion: completion)
+    }
+}
