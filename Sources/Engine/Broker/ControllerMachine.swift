@@ -155,8 +155,15 @@ public final class ControllerMachine: StateMachine {
     /// Forgets the admitted commands, because some were not proposed after all.
     public func withdraw(from index: LogIndex) { proposed = nil }
 
-    /// Applies the command to a copy of the state and returns an error if the result exceeds a partition limit.
     private func checkBudget(_ command: ControllerCommand, in before: ControllerState) -> RequestError? {
+        Self.checkBudget(command, in: before, partitionsMax: partitionsMax)
+    }
+
+    /// Applies the command to a copy of the state and returns an error if the result exceeds a partition limit.
+    /// - Parameter partitionsMax: of one node; nil for no bound.
+    static func checkBudget(
+        _ command: ControllerCommand, in before: ControllerState, partitionsMax: Int?
+    ) -> RequestError? {
         guard let name = command.growingTopic(in: before) else { return nil }
         var after = before
         // Other errors are reported when the command is applied.

@@ -7,26 +7,21 @@ extension ReplicatedBroker {
     public func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        if let error = BrokerLimits.check(topic: topic.name, partitions: topic.partitions)
-            ?? BrokerLimits.check(access: topic.name) ?? checkFactor(topic.replicationFactor, of: topic.name)
-        {
-            return completion(.failure(error))
-        }
-        var settings = TopicSettings()
-        for change in topic.settings { settings.apply(change) }
-        let factor = topic.replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : topic.replicationFactor
-        let command = ControllerCommand.topics(
-            .create(
-                name: topic.name, partitions: topic.partitions, replicationFactor: factor, settings: settings))
+        if let error = check(topic) { return completion(.failure(error)) }
         // While older members can't read that command, a topic with default options uses the old command.
-        let isPlain = topic.replicationFactor == 0 && settings == TopicSettings()
+        let isPlain = topic.replicationFactor == 0 && topic.initialSettings == TopicSettings()
         let old = ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions)
-        propose(command, olderForm: isPlain ? old.encoded : nil) { result in
+        propose(topic.command, olderForm: isPlain ? old.encoded : nil) { result in
             switch result {
             case .failure(.invalid(.topicExists, _)) where ifNotExists: completion(.success(()))
             default: completion(result)
             }
         }
+    }
+
+    private func check(_ topic: NewTopic) -> RequestError? {
+        BrokerLimits.check(topic: topic.name, partitions: topic.partitions) ?? BrokerLimits.check(access: topic.name)
+            ?? checkFactor(topic.replicationFactor, of: topic.name)
     }
 
     private func checkFactor(_ factor: UInt32, of name: String) -> RequestError? {
@@ -160,6 +155,50 @@ extension ReplicatedBroker: TopicAdministration {
                     .invalid(.unknownTopic, "there is no topic \(name.excerpt); list the topics to see which there are")
                 ))
         }
+    }
+}
+
+extension ReplicatedBroker: TopicValidation {
+    package func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+        if let error: RequestError = check(topic) { return completion(.failure(error)) }
+        catchUp(patience: Self.confirmationPatience) { [self] result in
+            completion(result.flatMap { self.dryRun(topic.command) })
+        }
+    }
+
+    package func validate(
+        partitions count: UInt32, of name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        if let error = BrokerLimits.check(topic: name, partitions: count) ?? BrokerLimits.check(access: name) {
+            return completion(.failure(error))
+        }
+        find(name, completion) { [self] in completion(dryRun(.topics(.addPartitions(id: $0.id, count: count)))) }
+    }
+
+    package func validate(
+        existenceOf name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        find(name, completion) { _ in completion(.success(())) }
+    }
+
+    /// Applies a command to a copy of the controller's state.
+    private func dryRun(_ command: ControllerCommand) -> Result<Void, RequestError> {
+        var state: ControllerState = controller.current
+        if let error = ControllerMachine.checkBudget(command, in: state, partitionsMax: nil) { return .failure(error) }
+        return state.apply(command, at: .max).result.map { _ in }
+    }
+}
+
+extension NewTopic {
+    /// The settings with which the topic begins.
+    package var initialSettings: TopicSettings {
+        settings.reduce(into: TopicSettings()) { $0.apply($1) }
+    }
+
+    fileprivate var command: ControllerCommand {
+        let factor: UInt32 = replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : replicationFactor
+        return .topics(
+            .create(name: name, partitions: partitions, replicationFactor: factor, settings: initialSettings))
     }
 }
 

@@ -47,3 +47,17 @@ public protocol TopicAdministration: AnyObject, Sendable {
     /// Completes with the changed partitions, sorted by topic and number. A dry run only computes them.
     func balance(isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void)
 }
+
+/// Says whether a change of a topic would be refused, and changes nothing. Any node answers. Only the controller's
+/// leader knows its limit of open files, so a change may still exceed that.
+package protocol TopicValidation: AnyObject, Sendable {
+    /// Checks the creation of a topic.
+    func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// Checks that a topic can grow to `count` partitions.
+    func validate(
+        partitions count: UInt32, of name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// Checks that there is a topic whose settings could be changed.
+    func validate(existenceOf name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+}
