@@ -1,0 +1,48 @@
+// OffsetDelete: removes committed offsets of a group.
+
+package struct OffsetDeleteRequest: KafkaRequest {
+    package typealias Response = OffsetDeleteResponse
+    package static let key: KafkaAPIKey = .offsetDelete
+    package static let versions: ClosedRange<Int16> = 0...0
+    package static let firstFlexibleVersion: Int16 = .max
+
+    package struct Topic: KafkaStructure {
+        package var name: String = ""
+        package var partitions: [Int32] = []
+
+        package init() {}
+
+        package init(name: String, partitions: [Int32]) {
+            (self.name, self.partitions) = (name, partitions)
+        }
+
+        package mutating func code(_ coder: inout KafkaCoder) {
+            coder.field(&name)
+            coder.field(&partitions)
+        }
+    }
+
+    package var groupID: String = ""
+    package var topics: [Topic] = []
+
+    package init() {}
+
+    package mutating func code(_ coder: inout KafkaCoder) {
+        coder.field(&groupID)
+        coder.field(&topics)
+    }
+}
+
+package struct OffsetDeleteResponse: KafkaResponse {
+    package var errorCode: KafkaErrorCode = .none
+    package var throttleTimeMs: Int32 = 0
+    package var topics: [OffsetCommitResponse.Topic] = []
+
+    package init() {}
+
+    package mutating func code(_ coder: inout KafkaCoder) {
+        coder.field(&errorCode)
+        coder.field(&throttleTimeMs)
+        coder.field(&topics)
+    }
+}

@@ -1,0 +1,166 @@
+// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of brokers can only be read: they tell a
+// client what a new topic gets.
+import Broker
+import Cluster
+import FrontEndKit
+import KafkaProtocol
+
+/// The requests for settings.
+enum ConfigHandlers {
+    private typealias Config = DescribeConfigsResponse.Config
+
+    /// Kafka's numbers for the types of resources.
+    private static let topicType: Int8 = 2
+    private static let brokerType: Int8 = 4
+
+    // MARK: DescribeConfigs
+
+    static func describe(_ request: DescribeConfigsRequest, _ context: KafkaContext) async -> DescribeConfigsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .brokers)
+        let resources: [DescribeConfigsRequest.Resource] = request.resources.withoutRepeats { "\($0.type) \($0.name)" }
+        let topics: Result<[[UInt8]: TopicDescription], KafkaFailure> = await calls.topics(
+            named: resources.filter { $0.type == topicType }.map(\.name))
+        let brokers: KafkaBrokers = context.brokers
+        var response: DescribeConfigsResponse = DescribeConfigsResponse()
+        for resource in resources {
+            let result: Result<[Config], KafkaFailure> =
+                switch resource.type {
+                case topicType: configs(ofTopic: resource.name, among: topics, calls)
+                case brokerType: configs(ofBroker: resource.name, among: brokers, calls)
+                default: .failure(KafkaFailure(.invalidRequest, "only topics and brokers have settings"))
+                }
+            var answer: DescribeConfigsResponse.Resource = DescribeConfigsResponse.Resource()
+            (answer.type, answer.name) = (resource.type, resource.name)
+            (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
+            let keys: [String] = resource.keys ?? []
+            for var config in (try? result.get()) ?? [] where keys.isEmpty || keys.contains(config.name) {
+                config.isReadOnly = resource.type == brokerType
+                if request.includeSynonyms {
+                    config.synonyms = [.init(name: config.name, value: config.value, source: config.source)]
+                }
+                answer.configs.append(config)
+            }
+            response.resources.append(answer)
+        }
+        return response
+    }
+
+    private static func configs(
+        ofTopic name: String, among topics: Result<[[UInt8]: TopicDescription], KafkaFailure>, _ calls: KafkaCalls
+    ) -> Result<[Config], KafkaFailure> {
+        if let refusal: KafkaFailure = calls.refusal(of: .describeTopics([name]), .topics) { return .failure(refusal) }
+        return topics.flatMap { topics in
+            guard let topic: TopicDescription = topics[Array(name.utf8)] else {
+                return .failure(KafkaFailure(.unknownTopicOrPartition, "there is no topic \(name.excerpt)"))
+            }
+            return .success(TopicConfigs.described(topic.settings))
+        }
+    }
+
+    /// The empty name asks for the settings that were changed for all running brokers, of which there are none.
+    private static func configs(
+        ofBroker name: String, among brokers: KafkaBrokers, _ calls: KafkaCalls
+    ) -> Result<[Config], KafkaFailure> {
+        if let refusal: KafkaFailure = calls.refusal(of: .describeNode) { return .failure(refusal) }
+        if name.isEmpty { return .success([]) }
+        guard brokers.all.contains(where: { "\($0.id)" == name }) else {
+            return .failure(KafkaFailure(.invalidRequest, "there is no broker with the id \(name.excerpt)"))
+        }
+        let settings: KafkaSettings = calls.context.services.settings
+        let factor: Int = min(Int(BrokerLimits.replicationFactorDefault), brokers.all.count)
+        let own: [Config] = [
+            Config("auto.create.topics.enable", "\(settings.createsTopics)", .boolean, from: .brokerFile),
+            Config("broker.id", name, .int, from: .brokerFile), Config("node.id", name, .int, from: .brokerFile),
+            Config("default.replication.factor", "\(factor)", .int, from: .builtIn),
+            Config("delete.topic.enable", "true", .boolean, from: .builtIn),
+            Config("num.partitions", "\(settings.defaultPartitions)", .int, from: .brokerFile),
+        ]
+        let defaults: [Config] = TopicConfigs.described(TopicSettings()).compactMap { (config) -> Config? in
+            guard let name: String = namesOfDefaults[config.name] else { return nil }
+            var renamed: Config = config
+            renamed.name = name
+            return renamed
+        }
+        return .success((own + defaults).sorted { $0.name < $1.name })
+    }
+
+    /// What Kafka's brokers call the default of each setting of topics.
+    private static let namesOfDefaults: [String: String] = [
+        "cleanup.policy": "log.cleanup.policy", "compression.type": "compression.type",
+        "max.message.bytes": "message.max.bytes", "message.timestamp.type": "log.message.timestamp.type",
+        "retention.bytes": "log.retention.bytes", "retention.ms": "log.retention.ms",
+        "segment.bytes": "log.segment.bytes", "segment.ms": "log.roll.ms",
+        "unclean.leader.election.enable": "unclean.leader.election.enable",
+    ]
+
+    // MARK: AlterConfigs and IncrementalAlterConfigs
+
+    /// The changes of one resource.
+    private struct Alteration: Sendable {
+        let type: Int8
+        let name: String
+        let changes: Result<[TopicSettings.Change], KafkaFailure>
+        /// For the audit log.
+        let detail: String
+
+        var key: String { "\(type) \(name)" }
+    }
+
+    /// Settings that the request does not name return to their defaults.
+    static func replace(_ request: AlterConfigsRequest, _ context: KafkaContext) async -> AlterConfigsResponse {
+        let alterations: [Alteration] = request.resources.map { resource in
+            let changes: Result<[TopicSettings.Change], KafkaFailure> = TopicConfigs.changes(setting: resource.configs)
+                .map { given in
+                    TopicSettings.Key.allCases.map { key in given.first { $0.key == key } ?? .init(key, nil) }
+                }
+            return Alteration(
+                type: resource.type, name: resource.name, changes: changes,
+                detail: "all settings [\(TopicConfigs.text(of: resource.configs))]")
+        }
+        return await alter(alterations, isDryRun: request.validateOnly, context)
+    }
+
+    static func change(_ request: IncrementalAlterConfigsRequest, _ context: KafkaContext) async -> AlterConfigsResponse
+    {
+        let alterations: [Alteration] = request.resources.map { resource in
+            let text: String = TopicConfigs.text(of: resource.configs.map { .init(name: $0.name, value: $0.value) })
+            return Alteration(
+                type: resource.type, name: resource.name, changes: TopicConfigs.changes(resource.configs),
+                detail: "settings [\(text)]")
+        }
+        return await alter(alterations, isDryRun: request.validateOnly, context)
+    }
+
+    private static func alter(
+        _ alterations: [Alteration], isDryRun: Bool, _ context: KafkaContext
+    ) async -> AlterConfigsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .topics)
+        let repeated: Set<[UInt8]> = alterations.repeated(\.key)
+        let wanted: [Alteration] = alterations.withoutRepeats(of: \.key)
+        var response: AlterConfigsResponse = AlterConfigsResponse()
+        response.resources = await calls.each(wanted) { (resource) -> AlterConfigsResponse.Resource in
+            var result: Result<Void, KafkaFailure> = .failure(
+                KafkaFailure(.invalidRequest, "only topics can be changed here; a node takes its settings at its start")
+            )
+            if resource.type == topicType {
+                let changes: [TopicSettings.Change] = (try? resource.changes.get()) ?? []
+                let problem: KafkaFailure? =
+                    repeated.contains(Array(resource.key.utf8)) ? .repeatedTopic : resource.changes.refusal
+                result = await calls.change(
+                    .changeTopic(resource.name), unless: problem, detail: isDryRun ? nil : resource.detail
+                ) { completion in
+                    if isDryRun || changes.isEmpty {
+                        return context.services.topics.validate(existenceOf: resource.name, completion: completion)
+                    }
+                    context.services.topics.changeTopic(
+                        resource.name, replicationFactor: 0, settings: changes, completion: completion)
+                }
+            }
+            var answer: AlterConfigsResponse.Resource = AlterConfigsResponse.Resource()
+            (answer.type, answer.name) = (resource.type, resource.name)
+            (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
+            return answer
+        }
+        return response
+    }
+}

@@ -1,0 +1,26 @@
+// The APIs that create, change and delete topics, and the codes of their failures. Every node takes them, except that
+// DeleteRecords goes to a partition's leader.
+import KafkaProtocol
+
+extension KafkaAPI {
+    static let administration: [KafkaAPI] = [
+        KafkaAPI(TopicHandlers.create), KafkaAPI(TopicHandlers.delete), KafkaAPI(TopicHandlers.grow),
+        KafkaAPI(TopicHandlers.deleteRecords), KafkaAPI(ConfigHandlers.describe), KafkaAPI(ConfigHandlers.replace),
+        KafkaAPI(ConfigHandlers.change),
+    ]
+}
+
+extension KafkaCalls.Codes {
+    /// After NOT_CONTROLLER a client asks for metadata and repeats the change, so it means that nothing was done.
+    static let topics: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .topicAuthorizationFailed, unavailable: .notController, unknown: .requestTimedOut,
+        storage: .kafkaStorageError)
+    /// For requests to the leader of a partition.
+    static let partitions: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower, unknown: .requestTimedOut,
+        storage: .kafkaStorageError)
+    /// For the settings of brokers.
+    static let brokers: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .clusterAuthorizationFailed, unavailable: .requestTimedOut, unknown: .requestTimedOut,
+        storage: .kafkaStorageError)
+}

@@ -1,0 +1,174 @@
+// The steps around each call that a request for groups or topics makes to the engine: the permission, the request's
+// deadline, the audit log, and the translation of a failure. A request may name many things; each gets its own answer.
+import Broker
+import Cluster
+import FrontEndKit
+import GroupService
+import KafkaProtocol
+
+/// The calls of one request.
+struct KafkaCalls: Sendable {
+    typealias Completion<Value> = @Sendable (Result<Value, RequestError>) -> Void
+
+    /// The codes that differ by API, because clients repeat each API after other ones.
+    struct Codes: Sendable {
+        let denied: KafkaErrorCode
+        /// Nothing was done.
+        let unavailable: KafkaErrorCode
+        /// It may have been done.
+        let unknown: KafkaErrorCode
+        let storage: KafkaErrorCode
+    }
+
+    /// The most calls of one request that are under way together.
+    static let concurrentMax: Int = 32
+
+    let context: KafkaContext
+    private let codes: Codes
+    private let deadline: ContinuousClock.Instant
+
+    /// - Parameter timeoutMs: for all calls together; 0 or less for the server's default.
+    init(_ context: KafkaContext, _ codes: Codes, timeoutMs: Int32 = 0) {
+        self.context = context
+        self.codes = codes
+        deadline = .now + .milliseconds(timeoutMs > 0 ? Int64(timeoutMs) : PendingRequests.defaultMilliseconds)
+    }
+
+    /// Why the caller may not do this now; nil if it may.
+    func refusal(of operation: ServiceOperation, _ codes: Codes? = nil) -> KafkaFailure? {
+        let codes: Codes = codes ?? self.codes
+        return context.check(operation, denied: codes.denied, unavailable: codes.unavailable)
+    }
+
+    /// Makes a change if the caller may, and records it if it is administrative.
+    /// - Parameters:
+    ///   - problem: what is wrong with the request. Only a caller with the permission learns of it.
+    ///   - detail: for the audit log; nil for a dry run, which is not recorded.
+    func change<Value: Sendable>(
+        _ operation: ServiceOperation, unless problem: KafkaFailure? = nil, detail: String? = "",
+        _ start: (@escaping Completion<Value>) -> Void
+    ) async -> Result<Value, KafkaFailure> {
+        if let refusal: KafkaFailure = refusal(of: operation) { return .failure(refusal) }
+        if let problem {
+            context.note(.invalid(.invalidSetting, problem.message))
+            if let detail { context.caller.record(operation, .failed, detail: detail) }
+            return .failure(problem)
+        }
+        let result: Result<Value, RequestError> = await run(.write, until: nil, start)
+        if let detail {
+            var outcome: AuditEvent.Outcome = .ok
+            if case .failure(let error) = result { outcome = AuditEvent.Outcome(error) }
+            context.caller.record(operation, outcome, detail: detail)
+        }
+        return result.mapError(failure)
+    }
+
+    /// Asks for something if the caller may see it, both before the wait and after it.
+    /// - Parameter end: ends the wait early.
+    func read<Value: Sendable>(
+        _ operation: ServiceOperation, until end: StreamEnd? = nil, _ start: (@escaping Completion<Value>) -> Void
+    ) async -> Result<Value, KafkaFailure> {
+        if let refusal: KafkaFailure = refusal(of: operation) { return .failure(refusal) }
+        let result: Result<Value, RequestError> = await run(.read, until: end, start)
+        await context.confirm()
+        return refusal(of: operation).map { .failure($0) } ?? result.mapError(failure)
+    }
+
+    /// Describes the named topics that exist, by the bytes of their names. Check the permission for each name first.
+    func topics(named names: [String]) async -> Result<[[UInt8]: TopicDescription], KafkaFailure> {
+        guard !names.isEmpty else { return .success([:]) }
+        let cluster: Result<ClusterDescription, KafkaFailure> = await read(.describeTopics([])) {
+            context.services.broker.describe(topics: names, waitMilliseconds: 0, completion: $0)
+        }
+        return cluster.map { cluster in
+            Dictionary(cluster.topics.filter { !$0.isInternal }.map { (Array($0.name.utf8), $0) }) { $1 }
+        }
+    }
+
+    /// Answers each item, several at a time, and returns the answers in the order of the items.
+    func each<Item: Sendable, Answer: Sendable>(
+        _ items: [Item], _ answer: @escaping @Sendable (Item) async -> Answer
+    ) async -> [Answer] {
+        if items.count == 1 { return [await answer(items[0])] }
+        return await withTaskGroup(of: (Int, Answer).self, returning: [Answer].self) { tasks in
+            var answers: [Answer?] = Array(repeating: nil, count: items.count)
+            for (place, item) in items.enumerated() {
+                if place >= Self.concurrentMax, let done = await tasks.next() { answers[done.0] = done.1 }
+                tasks.addTask { (place, await answer(item)) }
+            }
+            while let done = await tasks.next() { answers[done.0] = done.1 }
+            return answers.compactMap { $0 }
+        }
+    }
+
+    private func run<Value: Sendable>(
+        _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
+    ) async -> Result<Value, RequestError> {
+        let left: Int64 = Int64((deadline - .now) / .milliseconds(1))
+        let pending: PendingRequests = context.services.pending
+        let result: Result<Value, RequestError>
+        if left < 0 {
+            result = .failure(.unavailable("the request's time is over; name fewer things in one request"))
+        } else if let end {
+            result = await pending.run(kind, within: left, until: end, start: start)
+        } else {
+            result = await pending.run(kind, within: left, start: start)
+        }
+        if case .failure(let error) = result { context.note(error) }
+        return result
+    }
+
+    private func failure(_ error: RequestError) -> KafkaFailure {
+        let code: KafkaErrorCode =
+            switch error {
+            case .notLeader, .unavailable: codes.unavailable
+            case .unknown: codes.unknown
+            case .storage: codes.storage
+            case .invalid(let kind, _): Self.code(of: kind)
+            }
+        return KafkaFailure(code, "\(error)")
+    }
+
+    private static func code(of kind: RequestError.Invalid) -> KafkaErrorCode {
+        // Codes from 110 on belong to the newer consumer protocol. A classic client that causes one must join again.
+        if let code: Int16 = kind.groupErrorCode {
+            return code < 110 ? KafkaErrorCode(rawValue: code) : .unknownMemberID
+        }
+        return switch kind {
+        case .unknownTopic: .unknownTopicOrPartition
+        case .invalidTopicName: .invalidTopic
+        case .topicExists: .topicAlreadyExists
+        case .invalidPartitions: .invalidPartitions
+        case .tooManyPartitions: .policyViolation
+        case .invalidReplicationFactor: .invalidReplicationFactor
+        case .invalidSetting: .invalidConfig
+        case .offsetOutOfRange: .offsetOutOfRange
+        case .valueTooLong: .messageTooLarge
+        default: .invalidRequest
+        }
+    }
+}
+
+extension Result where Failure == KafkaFailure {
+    /// Nil after a success.
+    var refusal: KafkaFailure? {
+        if case .failure(let failure) = self { failure } else { nil }
+    }
+
+    /// The code to answer with.
+    var errorCode: KafkaErrorCode { refusal?.code ?? KafkaErrorCode.none }
+}
+
+extension Array {
+    /// The first element with each name. A request that repeats a name must not multiply its answer.
+    func withoutRepeats(of name: (Element) -> String) -> [Element] {
+        var seen: Set<[UInt8]> = []
+        return filter { seen.insert([UInt8](name($0).utf8)).inserted }
+    }
+
+    /// The bytes of the names that more than one element has.
+    func repeated(_ name: (Element) -> String) -> Set<[UInt8]> {
+        var seen: Set<[UInt8]> = []
+        return Set(map { [UInt8](name($0).utf8) }.filter { !seen.insert($0).inserted })
+    }
+}

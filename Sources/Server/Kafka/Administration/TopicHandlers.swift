@@ -1,0 +1,199 @@
+// CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords. Each topic or partition of a request succeeds or
+// fails by itself.
+import AccessControl
+import Broker
+import Cluster
+import FrontEndKit
+import KafkaProtocol
+
+/// The requests that create, grow, trim and delete topics.
+enum TopicHandlers {
+    private static let placed: KafkaFailure = KafkaFailure(
+        .invalidReplicaAssignment,
+        "Strata places replicas itself; leave the assignments out, and then use `Server topics reassign`")
+
+    // MARK: CreateTopics
+
+    static func create(_ request: CreateTopicsRequest, _ context: KafkaContext) async -> CreateTopicsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
+        let repeated: Set<[UInt8]> = request.topics.repeated(\.name)
+        var response: CreateTopicsResponse = CreateTopicsResponse()
+        response.topics = await calls.each(request.topics.withoutRepeats(of: \.name)) {
+            await create(topic: $0, isRepeated: repeated.contains(Array($0.name.utf8)), request.validateOnly, calls)
+        }
+        guard context.version >= 5, response.topics.contains(where: { $0.errorCode == .none }) else { return response }
+        // The topics exist even if this node can't describe them; the answer then lacks their ids.
+        let names: [String] = response.topics.filter { $0.errorCode == .none }.map(\.name)
+        let made: [[UInt8]: TopicDescription] =
+            request.validateOnly || context.version < 7 ? [:] : (try? await calls.topics(named: names).get()) ?? [:]
+        let cluster: ClusterDescription = context.services.broker.describe()
+        let factor: Int16 = Int16(clamping: min(Int(BrokerLimits.replicationFactorDefault), cluster.members.count))
+        for place in response.topics.indices where response.topics[place].errorCode == .none {
+            if response.topics[place].replicationFactor < 0 { response.topics[place].replicationFactor = factor }
+            guard let topic: TopicDescription = made[Array(response.topics[place].name.utf8)] else { continue }
+            response.topics[place].id = KafkaUUID(topic: topic.id, cluster: cluster.clusterID)
+        }
+        return response
+    }
+
+    private static func create(
+        topic wanted: CreateTopicsRequest.Topic, isRepeated: Bool, _ isDryRun: Bool, _ calls: KafkaCalls
+    ) async -> CreateTopicsResponse.Topic {
+        let services: KafkaServices = calls.context.services
+        let settings: Result<[TopicSettings.Change], KafkaFailure> = TopicConfigs.changes(setting: wanted.configs)
+        let topic: NewTopic = NewTopic(
+            name: wanted.name,
+            partitions: wanted.partitions < 0 ? services.settings.defaultPartitions : UInt32(wanted.partitions),
+            replicationFactor: UInt32(clamping: wanted.replicationFactor), settings: (try? settings.get()) ?? [])
+        let detail: String =
+            "partitions \(topic.partitions), replication factor \(wanted.replicationFactor), "
+            + "settings [\(TopicConfigs.text(of: wanted.configs))]"
+        let result: Result<Void, KafkaFailure> = await calls.change(
+            .createTopic(topic.name), unless: isRepeated ? .repeatedTopic : problem(of: wanted) ?? settings.refusal,
+            detail: isDryRun ? nil : detail
+        ) { completion in
+            if isDryRun { return services.topics.validate(topic, completion: completion) }
+            services.broker.createTopic(topic, ifNotExists: false, completion: completion)
+        }
+        var answer: CreateTopicsResponse.Topic = CreateTopicsResponse.Topic()
+        (answer.name, answer.errorCode, answer.errorMessage) = (topic.name, result.errorCode, result.refusal?.message)
+        guard result.refusal == nil else { return answer }
+        (answer.partitions, answer.replicationFactor) = (Int32(clamping: topic.partitions), wanted.replicationFactor)
+        answer.configs = TopicConfigs.described(topic.initialSettings).map { described in
+            var config: CreateTopicsResponse.Config = CreateTopicsResponse.Config()
+            (config.name, config.value, config.source) = (described.name, described.value, described.source)
+            return config
+        }
+        return answer
+    }
+
+    private static func problem(of topic: CreateTopicsRequest.Topic) -> KafkaFailure? {
+        guard topic.assignments.isEmpty else { return placed }
+        guard topic.partitions >= -1 else {
+            return KafkaFailure(.invalidPartitions, "give 1 or more partitions, or -1 for the default")
+        }
+        guard topic.replicationFactor > 0 || topic.replicationFactor == -1 else {
+            return KafkaFailure(.invalidReplicationFactor, "give 1 or more replicas, or -1 for the default")
+        }
+        return nil
+    }
+
+    // MARK: DeleteTopics
+
+    static func delete(_ request: DeleteTopicsRequest, _ context: KafkaContext) async -> DeleteTopicsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
+        let wanted: [DeleteTopicsRequest.Topic] = (request.topics + request.names.map { .init(name: $0, id: .zero) })
+            .withoutRepeats { $0.name.unlessEmpty ?? "\($0.id)" }
+        let names: Result<[KafkaUUID: String], KafkaFailure> =
+            wanted.allSatisfy { $0.id == .zero } ? .success([:]) : await namesByID(calls)
+        var response: DeleteTopicsResponse = DeleteTopicsResponse()
+        response.topics = await calls.each(wanted) { await delete(topic: $0, names, calls) }
+        return response
+    }
+
+    /// Leaves out the topics that the caller may not see, so that an id tells it nothing.
+    private static func namesByID(_ calls: KafkaCalls) async -> Result<[KafkaUUID: String], KafkaFailure> {
+        let result: Result<ClusterDescription, KafkaFailure> = await calls.read(.describeTopics([])) {
+            calls.context.services.broker.describe(topics: [], waitMilliseconds: 0, completion: $0)
+        }
+        let grants: Grants = calls.context.caller.grants
+        return result.map { cluster in
+            var names: [KafkaUUID: String] = [:]
+            for topic in cluster.topics where grants.allowsAnyAction(on: .topic(topic.name)) {
+                names[KafkaUUID(topic: topic.id, cluster: cluster.clusterID)] = topic.name
+            }
+            return names
+        }
+    }
+
+    private static func delete(
+        topic: DeleteTopicsRequest.Topic, _ names: Result<[KafkaUUID: String], KafkaFailure>, _ calls: KafkaCalls
+    ) async -> DeleteTopicsResponse.Topic {
+        var answer: DeleteTopicsResponse.Topic = DeleteTopicsResponse.Topic()
+        answer.id = topic.id
+        answer.name = topic.id == .zero ? topic.name ?? "" : (try? names.get())?[topic.id]
+        var result: Result<Void, KafkaFailure> = .failure(
+            names.refusal ?? KafkaFailure(.unknownTopicID, "there is no topic with this id; list the topics"))
+        if topic.id != .zero, topic.name.unlessEmpty != nil {
+            result = .failure(KafkaFailure(.invalidRequest, "give a topic's name or its id, not both"))
+        } else if let name: String = answer.name {
+            result = await calls.change(.deleteTopic(name)) {
+                calls.context.services.topics.deleteTopic(name, completion: $0)
+            }
+        }
+        (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
+        return answer
+    }
+
+    // MARK: CreatePartitions
+
+    static func grow(_ request: CreatePartitionsRequest, _ context: KafkaContext) async -> CreatePartitionsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .topics, timeoutMs: request.timeoutMs)
+        let repeated: Set<[UInt8]> = request.topics.repeated(\.name)
+        let wanted: [CreatePartitionsRequest.Topic] = request.topics.withoutRepeats(of: \.name)
+        var response: CreatePartitionsResponse = CreatePartitionsResponse()
+        response.topics = await calls.each(wanted) { (topic) -> CreatePartitionsResponse.Topic in
+            let count: UInt32 = UInt32(clamping: topic.count)
+            var problem: KafkaFailure? = topic.assignments?.isEmpty == false ? placed : nil
+            if repeated.contains(Array(topic.name.utf8)) { problem = .repeatedTopic }
+            let result: Result<Void, KafkaFailure> = await calls.change(
+                .growTopic(topic.name), unless: problem, detail: request.validateOnly ? nil : "partitions \(count)"
+            ) { completion in
+                if request.validateOnly {
+                    context.services.topics.validate(partitions: count, of: topic.name, completion: completion)
+                } else {
+                    context.services.topics.addPartitions(to: topic.name, count: count, completion: completion)
+                }
+            }
+            return CreatePartitionsResponse.Topic(
+                name: topic.name, errorCode: result.errorCode, errorMessage: result.refusal?.message)
+        }
+        return response
+    }
+
+    // MARK: DeleteRecords
+
+    static func deleteRecords(_ request: DeleteRecordsRequest, _ context: KafkaContext) async -> DeleteRecordsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .partitions, timeoutMs: request.timeoutMs)
+        var response: DeleteRecordsResponse = DeleteRecordsResponse()
+        for topic in request.topics {
+            let partitions: [DeleteRecordsResponse.Partition] = await calls.each(topic.partitions) {
+                await trim($0, of: topic.name, calls)
+            }
+            response.topics.append(DeleteRecordsResponse.Topic(name: topic.name, partitions: partitions))
+        }
+        return response
+    }
+
+    private static func trim(
+        _ partition: DeleteRecordsRequest.Partition, of topic: String, _ calls: KafkaCalls
+    ) async -> DeleteRecordsResponse.Partition {
+        let services: KafkaServices = calls.context.services
+        let number: UInt32 = UInt32(exactly: partition.index) ?? .max
+        let problem: KafkaFailure? =
+            partition.offset < -1 ? KafkaFailure(.offsetOutOfRange, "give an offset, or -1 for the end") : nil
+        let result: Result<UInt64, KafkaFailure> = await calls.change(
+            .trimTopic(topic), unless: problem, detail: "partition \(partition.index), before \(partition.offset)"
+        ) { completion in
+            if let offset: UInt64 = UInt64(exactly: partition.offset) {
+                return services.topics.deleteRecords(
+                    topic: topic, partition: number, before: offset, completion: completion)
+            }
+            services.broker.offsets(topic: topic, partition: number) { found in
+                switch found {
+                case .success(let offsets):
+                    services.topics.deleteRecords(
+                        topic: topic, partition: number, before: offsets.highWatermark, completion: completion)
+                case .failure(let error): completion(.failure(error))
+                }
+            }
+        }
+        return DeleteRecordsResponse.Partition(
+            index: partition.index, lowWatermark: (try? result.get()).map { Int64(clamping: $0) } ?? -1,
+            errorCode: result.errorCode)
+    }
+}
+
+extension KafkaFailure {
+    static let repeatedTopic: KafkaFailure = KafkaFailure(.invalidRequest, "the request names this topic twice")
+}

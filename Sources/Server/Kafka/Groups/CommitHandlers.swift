@@ -1,0 +1,225 @@
+// OffsetCommit, OffsetFetch and OffsetDelete. A partition that is unknown or forbidden fails alone, as in Kafka.
+import AccessControl
+import Broker
+import Cluster
+import ConsumerGroups
+import FrontEndKit
+import GroupService
+import KafkaProtocol
+
+/// The requests for the offsets of groups.
+enum CommitHandlers {
+    /// One partition of a request that changes offsets.
+    private struct Entry: Sendable {
+        /// The place of its topic in the request.
+        let place: Int
+        let topic: String
+        let index: Int32
+        /// Nil while it is undecided.
+        var code: KafkaErrorCode?
+
+        /// Nil if there is no such partition.
+        func partition(among topics: [[UInt8]: TopicDescription]) -> TopicPartition? {
+            guard let found: TopicDescription = topics[Array(topic.utf8)], index >= 0, index < found.partitions.count
+            else { return nil }
+            return TopicPartition(topic: found.id, partition: UInt32(index))
+        }
+    }
+
+    /// Lists a request's partitions, and refuses those for which the caller has no permission.
+    private static func entries(
+        of group: String, _ topics: [(name: String, partitions: [Int32])], _ calls: KafkaCalls,
+        as operation: (ServiceOperation.Offsets) -> ServiceOperation
+    ) -> [Entry] {
+        let general: KafkaFailure? = calls.refusal(of: operation(.init(group: group, topics: [])))
+        return topics.enumerated().flatMap { (place, topic) -> [Entry] in
+            let own: ServiceOperation = operation(.init(group: group, topics: [(topic.name, 0)]))
+            let refusal: KafkaFailure? = general ?? calls.refusal(of: own, .topicsOfGroups)
+            return topic.partitions.map { Entry(place: place, topic: topic.name, index: $0, code: refusal?.code) }
+        }
+    }
+
+    /// Refuses the undecided entries whose partitions do not exist, and returns the others' partitions.
+    private static func resolve(
+        _ entries: inout [Entry], _ calls: KafkaCalls
+    ) async -> Result<[TopicPartition], KafkaFailure> {
+        let names: [String] = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
+        let topics: [[UInt8]: TopicDescription]
+        switch await calls.topics(named: names) {
+        case .success(let found): topics = found
+        case .failure(let failure): return .failure(failure)
+        }
+        var partitions: [TopicPartition] = []
+        for place in entries.indices where entries[place].code == nil {
+            if let partition: TopicPartition = entries[place].partition(among: topics) {
+                partitions.append(partition)
+            } else {
+                entries[place].code = KafkaErrorCode.unknownTopicOrPartition
+            }
+        }
+        return .success(partitions)
+    }
+
+    private static func answers(
+        _ entries: [Entry], topics names: [String], otherwise code: KafkaErrorCode
+    ) -> [OffsetCommitResponse.Topic] {
+        var topics: [OffsetCommitResponse.Topic] = names.map { OffsetCommitResponse.Topic(name: $0, partitions: []) }
+        for entry in entries {
+            topics[entry.place].partitions.append(.init(index: entry.index, errorCode: entry.code ?? code))
+        }
+        return topics
+    }
+
+    // MARK: OffsetCommit
+
+    static func commit(_ request: OffsetCommitRequest, _ context: KafkaContext) async -> OffsetCommitResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        var entries: [Entry] = Self.entries(
+            of: request.groupID, request.topics.map { ($0.name, $0.partitions.map(\.index)) }, calls
+        ) { .commitOffsets($0) }
+        let offsets: [OffsetCommitRequest.Partition] = request.topics.flatMap(\.partitions)
+        for place in entries.indices where entries[place].code == nil { entries[place].code = problem(offsets[place]) }
+        var code: KafkaErrorCode = await store(offsets, entries, of: request, calls)
+        if code == .unknownTopicOrPartition {
+            // The engine stores all offsets of a commit or none.
+            code = await resolve(&entries, calls).errorCode
+            if code == .none { code = await store(offsets, entries, of: request, calls) }
+        }
+        var response: OffsetCommitResponse = OffsetCommitResponse()
+        response.topics = answers(entries, topics: request.topics.map(\.name), otherwise: code)
+        return response
+    }
+
+    private static func problem(_ offset: OffsetCommitRequest.Partition) -> KafkaErrorCode? {
+        if offset.index < 0 { return .unknownTopicOrPartition }
+        if offset.offset < 0 { return .offsetOutOfRange }
+        let bytes: Int = offset.metadata?.utf8.count ?? 0
+        return bytes > GroupLimits().offsetMetadataBytesMax ? .offsetMetadataTooLarge : nil
+    }
+
+    /// Commits the offsets whose entries are undecided.
+    private static func store(
+        _ offsets: [OffsetCommitRequest.Partition], _ entries: [Entry], of request: OffsetCommitRequest,
+        _ calls: KafkaCalls
+    ) async -> KafkaErrorCode {
+        let named: [NamedOffset] = zip(entries, offsets).filter { $0.0.code == nil }.map { entry, offset in
+            NamedOffset(
+                topic: entry.topic, partition: UInt32(clamping: offset.index), offset: UInt64(clamping: offset.offset),
+                leaderEpoch: offset.leaderEpoch, metadata: offset.metadata ?? "")
+        }
+        guard !named.isEmpty else { return .none }
+        // A consumer that has left its group may still send its old id.
+        let isMember: Bool = request.generationID >= 0
+        var commit: NamedCommit = NamedCommit(
+            group: request.groupID, member: isMember ? request.memberID : nil,
+            epoch: isMember ? request.generationID : -1, offsets: named)
+        commit.instanceID = request.instanceID.unlessEmpty
+        commit.retentionMs = request.retentionTimeMs > 0 ? UInt64(request.retentionTimeMs) : nil
+        let operation: ServiceOperation = .commitOffsets(.init(group: request.groupID, topics: []))
+        let result: Result<Void, KafkaFailure> = await calls.change(operation) { completion in
+            calls.context.services.groups.commit([commit]) { completion($0[0]) }
+        }
+        return result.errorCode == .nonEmptyGroup ? .unknownMemberID : result.errorCode
+    }
+
+    // MARK: OffsetFetch
+
+    static func fetch(_ request: OffsetFetchRequest, _ context: KafkaContext) async -> OffsetFetchResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        var response: OffsetFetchResponse = OffsetFetchResponse()
+        guard context.version < 8 else {
+            response.groups = await calls.each(request.groups.withoutRepeats(of: \.groupID)) {
+                await offsets(of: $0.groupID, in: $0.topics, calls)
+            }
+            return response
+        }
+        let group: OffsetFetchResponse.Group = await offsets(of: request.groupID, in: request.topics, calls)
+        (response.topics, response.errorCode) = (group.topics, group.errorCode)
+        return response
+    }
+
+    /// - Parameter topics: nil for all that the caller may see.
+    private static func offsets(
+        of group: String, in topics: [OffsetFetchRequest.Topic]?, _ calls: KafkaCalls
+    ) async -> OffsetFetchResponse.Group {
+        let result: Result<[CommittedOffset], KafkaFailure> = await calls.read(.describeGroup(group)) {
+            calls.context.services.groups.offsets(of: group, completion: $0)
+        }
+        // Versions 0 and 1 have codes only for partitions.
+        if let refusal: KafkaFailure = result.refusal, calls.context.version >= 2 {
+            return OffsetFetchResponse.Group(groupID: group, topics: [], errorCode: refusal.code)
+        }
+        var committed: [[UInt8]: [Int32: OffsetToCommit]] = [:]
+        for offset in (try? result.get()) ?? [] {
+            let index: Int32 = Int32(clamping: offset.value.partition.partition)
+            committed[Array(offset.value.topicName.utf8), default: [:]][index] = offset.value
+        }
+        let grants: Grants = calls.context.caller.grants
+        let wanted: [OffsetFetchRequest.Topic] =
+            topics
+            ?? committed.map {
+                .init(name: String(decoding: $0.key, as: UTF8.self), partitions: $0.value.keys.sorted())
+            }
+            .filter { (topic: OffsetFetchRequest.Topic) in grants.allowsAnyAction(on: .topic(topic.name)) }
+            .sorted { $0.name < $1.name }
+        var seen: [[UInt8]: Set<Int32>] = [:]
+        let answers: [OffsetFetchResponse.Topic] = wanted.map { topic in
+            let name: [UInt8] = Array(topic.name.utf8)
+            let refusal: KafkaFailure? =
+                result.refusal ?? calls.refusal(of: .describeTopics([topic.name]), .topicsOfGroups)
+            let known: [Int32: OffsetToCommit] = refusal == nil ? committed[name] ?? [:] : [:]
+            let indexes: [Int32] = topic.partitions.filter { seen[name, default: []].insert($0).inserted }
+            return OffsetFetchResponse.Topic(
+                name: topic.name, partitions: indexes.map { partition($0, known[$0], refusal) })
+        }
+        return OffsetFetchResponse.Group(groupID: group, topics: answers, errorCode: .none)
+    }
+
+    private static func partition(
+        _ index: Int32, _ committed: OffsetToCommit?, _ refusal: KafkaFailure?
+    ) -> OffsetFetchResponse.Partition {
+        var answer: OffsetFetchResponse.Partition = OffsetFetchResponse.Partition()
+        answer.index = index
+        if let refusal { answer.errorCode = refusal.code }
+        guard let committed else { return answer }
+        answer.offset = Int64(clamping: committed.offset)
+        answer.leaderEpoch = committed.leaderEpoch
+        answer.metadata = committed.metadata
+        return answer
+    }
+
+    // MARK: OffsetDelete
+
+    static func delete(_ request: OffsetDeleteRequest, _ context: KafkaContext) async -> OffsetDeleteResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        let (group, groups): (String, any KafkaGroupService) = (request.groupID, context.services.groups)
+        let operation: ServiceOperation = .resetOffsets(.init(group: group, topics: []))
+        var response: OffsetDeleteResponse = OffsetDeleteResponse()
+        if let refusal: KafkaFailure = calls.refusal(of: operation) {
+            response.errorCode = refusal.code
+            return response
+        }
+        var entries: [Entry] = Self.entries(of: group, request.topics.map { ($0.name, $0.partitions) }, calls) {
+            .resetOffsets($0)
+        }
+        let resolved: Result<[TopicPartition], KafkaFailure> = await resolve(&entries, calls)
+        let names: [String] = entries.filter { $0.code == nil }.map(\.topic).withoutRepeats { $0 }
+        let result: Result<Void, KafkaFailure> = await calls.change(
+            operation, unless: resolved.refusal, detail: "delete offsets in " + names.joined(separator: ", ")
+        ) { groups.deleteOffsets((try? resolved.get()) ?? [], of: group, completion: $0) }
+        var code: KafkaErrorCode = result.errorCode
+        if code == .nonEmptyGroup {
+            let found: Result<GroupDescription, KafkaFailure> = await calls.read(.describeGroup(group)) {
+                groups.describe(group, completion: $0)
+            }
+            let subscribed: Set<String> = Set((try? found.get())?.members.flatMap(\.subscribedTopics) ?? [])
+            if subscribed.isSuperset(of: names) { code = .groupSubscribedToTopic }
+        }
+        if code == .none || code == .groupSubscribedToTopic {
+            response.topics = answers(entries, topics: request.topics.map(\.name), otherwise: code)
+        } else {
+            response.errorCode = code
+        }
+        return response
+    }
+}

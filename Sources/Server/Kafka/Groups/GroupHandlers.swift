@@ -1,0 +1,120 @@
+// ListGroups, DescribeGroups and DeleteGroups. Groups of Strata's own clients appear too, with their subscriptions and
+// assignments in the format of Kafka's consumers. An answer names only groups and topics that the caller may see.
+import AccessControl
+import Cluster
+import ConsumerGroups
+import FrontEndKit
+import GroupService
+import KafkaProtocol
+
+/// The requests of those who look after groups.
+enum GroupHandlers {
+    static func list(_ request: ListGroupsRequest, _ context: KafkaContext) async -> ListGroupsResponse {
+        let result: Result<[GroupDescription], KafkaFailure> = await KafkaCalls(context, .coordinators)
+            .read(.listGroups) { context.services.groups.listCoordinated(completion: $0) }
+        let grants: Grants = context.caller.grants
+        let states: Set<String> = Set(request.states.map { $0.lowercased() })
+        let types: Set<String> = Set(request.types.map { $0.lowercased() })
+        var response: ListGroupsResponse = ListGroupsResponse()
+        response.errorCode = result.errorCode
+        for group in (try? result.get()) ?? [] where grants.allowsAnyAction(on: .group(group.name)) {
+            var listed: ListGroupsResponse.Group = ListGroupsResponse.Group()
+            (listed.groupID, listed.protocolType) = (group.name, group.kafkaProtocolType)
+            (listed.state, listed.type) = (group.kafkaState, group.type == .consumer ? "consumer" : "classic")
+            guard states.isEmpty || states.contains(listed.state.lowercased()),
+                types.isEmpty || types.contains(listed.type)
+            else { continue }
+            response.groups.append(listed)
+        }
+        return response
+    }
+
+    static func describe(_ request: DescribeGroupsRequest, _ context: KafkaContext) async -> DescribeGroupsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        var response: DescribeGroupsResponse = DescribeGroupsResponse()
+        response.groups = await calls.each(request.groups.withoutRepeats { $0 }) {
+            await describe(group: $0, withOperations: request.includeAuthorizedOperations, calls)
+        }
+        return response
+    }
+
+    private static func describe(
+        group name: String, withOperations: Bool, _ calls: KafkaCalls
+    ) async -> DescribeGroupsResponse.Group {
+        let context: KafkaContext = calls.context
+        let result: Result<GroupDescription, KafkaFailure> = await calls.read(.describeGroup(name)) {
+            context.services.groups.describe(name, completion: $0)
+        }
+        var answer: DescribeGroupsResponse.Group = DescribeGroupsResponse.Group()
+        answer.groupID = name
+        switch result {
+        case .success(let group):
+            let grants: Grants = context.caller.grants
+            (answer.state, answer.protocolType) = (group.kafkaState, group.kafkaProtocolType)
+            answer.protocolName = group.members.isEmpty ? "" : group.assignor
+            answer.members = group.members.map { member in
+                DescribeGroupsResponse.Member(member, of: group, topicName: context.services.groups.topicName) {
+                    grants.allowsAnyAction(on: .topic($0))
+                }
+            }
+        // Before version 6, this is how Kafka describes a group that does not exist.
+        case .failure(let failure) where failure.code == .groupIDNotFound: answer.state = "Dead"
+        case .failure(let failure): answer.errorCode = failure.code
+        }
+        if withOperations, answer.errorCode == .none {
+            answer.authorizedOperations = context.authorizedOperations(on: .group(name))
+        }
+        return answer
+    }
+
+    static func delete(_ request: DeleteGroupsRequest, _ context: KafkaContext) async -> DeleteGroupsResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        var response: DeleteGroupsResponse = DeleteGroupsResponse()
+        response.groups = await calls.each(request.groups.withoutRepeats { $0 }) {
+            (name) -> DeleteGroupsResponse.Group in
+            let result: Result<Void, KafkaFailure> = await calls.change(.deleteGroup(name)) {
+                context.services.groups.delete(name, completion: $0)
+            }
+            return DeleteGroupsResponse.Group(groupID: name, errorCode: result.errorCode)
+        }
+        return response
+    }
+}
+
+extension GroupDescription {
+    /// Most clients know only the states of classic groups.
+    fileprivate var kafkaState: String { (state == .reconciling ? GroupState.completingRebalance : state).rawValue }
+
+    /// Empty for a group that never had members. A classic group forgets its type when its last member leaves.
+    fileprivate var kafkaProtocolType: String {
+        type == .simple ? "" : protocolType.isEmpty ? ConsumerProtocol.type : protocolType
+    }
+}
+
+extension DescribeGroupsResponse.Member {
+    /// Passes a classic member's bytes on, unless they name a topic that is not visible.
+    fileprivate init(
+        _ member: GroupMemberDescription, of group: GroupDescription, topicName: (UInt64) -> String?,
+        isVisible: (String) -> Bool
+    ) {
+        self.init()
+        (memberID, instanceID) = (member.id, member.instanceID)
+        (clientID, clientHost) = (member.clientID, member.clientHost)
+        var parts: [ConsumerProtocol.Partitions] = []
+        if group.type != .classic {
+            let topics: [UInt64: [TopicPartition]] = Dictionary(grouping: member.assignment, by: \.topic)
+            for (id, partitions) in topics.sorted(by: { $0.key < $1.key }) {
+                guard let name: String = topicName(id) else { continue }
+                parts.append(ConsumerProtocol.Partitions(topic: name, numbers: partitions.map(\.partition)))
+            }
+        } else if group.protocolType == ConsumerProtocol.type {
+            parts = ConsumerProtocol.partitions(inAssignment: member.classicAssignment)
+        }
+        if group.type == .classic, (member.subscribedTopics + parts.map(\.topic)).allSatisfy(isVisible) {
+            (metadata, assignment) = (member.classicMetadata, member.classicAssignment)
+        } else {
+            metadata = ConsumerProtocol.subscription(to: member.subscribedTopics.filter(isVisible))
+            assignment = ConsumerProtocol.assignment(of: parts.filter { isVisible($0.topic) })
+        }
+    }
+}

@@ -1,0 +1,30 @@
+// The APIs of consumer groups, and the codes of their failures.
+package import GroupService
+import KafkaProtocol
+
+/// What the handlers of groups need from a node.
+package typealias KafkaGroupService = ClassicGroupService
+
+extension KafkaAPI {
+    static let groups: [KafkaAPI] = [
+        KafkaAPI(MembershipHandlers.findCoordinator), KafkaAPI(MembershipHandlers.join),
+        KafkaAPI(MembershipHandlers.sync), KafkaAPI(MembershipHandlers.heartbeat), KafkaAPI(MembershipHandlers.leave),
+        KafkaAPI(CommitHandlers.commit), KafkaAPI(CommitHandlers.fetch), KafkaAPI(CommitHandlers.delete),
+        KafkaAPI(GroupHandlers.list), KafkaAPI(GroupHandlers.describe), KafkaAPI(GroupHandlers.delete),
+    ]
+}
+
+extension KafkaCalls.Codes {
+    /// NOT_COORDINATOR is the only code after which every client repeats every request to a group.
+    static let groups: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .groupAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
+        storage: .notCoordinator)
+    /// For the topics that a request to a group names.
+    static let topicsOfGroups: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .topicAuthorizationFailed, unavailable: .notCoordinator, unknown: .notCoordinator,
+        storage: .notCoordinator)
+    /// For requests that any broker answers.
+    static let coordinators: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .groupAuthorizationFailed, unavailable: .coordinatorNotAvailable, unknown: .coordinatorNotAvailable,
+        storage: .coordinatorNotAvailable)
+}

@@ -1,0 +1,201 @@
+// FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The coordinator keeps all state, so a member may
+// send each request on another connection, and a rebalance goes on after the coordinator has moved.
+import Cluster
+import ConsumerGroups
+import FrontEndKit
+import GroupService
+import KafkaProtocol
+
+/// The requests of a classic group's members.
+enum MembershipHandlers {
+    // MARK: FindCoordinator
+
+    static func findCoordinator(
+        _ request: FindCoordinatorRequest, _ context: KafkaContext
+    ) async -> FindCoordinatorResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .coordinators)
+        let keys: [String] = context.version >= 4 ? request.keys : [request.key]
+        var response: FindCoordinatorResponse = FindCoordinatorResponse()
+        response.coordinators = await calls.each(keys) { await coordinator(of: $0, type: request.keyType, calls) }
+        if let only: FindCoordinatorResponse.Coordinator = response.coordinators.first {
+            (response.errorCode, response.errorMessage) = (only.errorCode, only.errorMessage)
+            (response.nodeID, response.host, response.port) = (only.nodeID, only.host, only.port)
+        }
+        return response
+    }
+
+    private static func coordinator(
+        of key: String, type: Int8, _ calls: KafkaCalls
+    ) async -> FindCoordinatorResponse.Coordinator {
+        let context: KafkaContext = calls.context
+        let found: Result<MemberAddress?, KafkaFailure>
+        switch type {
+        case 0:
+            found = await calls.read(.describeGroup(key)) {
+                context.services.groups.findCoordinator(of: key, completion: $0)
+            }
+        // After any other code, some clients keep asking until their time is over.
+        case 1:
+            found = .failure(
+                KafkaFailure(.transactionalIDAuthorizationFailed, "Strata has no transactions; unset transactional.id"))
+        default: found = .failure(KafkaFailure(.invalidRequest, "Strata has coordinators for consumer groups only"))
+        }
+        var answer: FindCoordinatorResponse.Coordinator = FindCoordinatorResponse.Coordinator()
+        answer.key = key
+        (answer.errorCode, answer.errorMessage) = (found.errorCode, found.refusal?.message)
+        guard case .success(let other) = found else { return answer }
+        if let broker = context.brokers[other?.name ?? context.services.nodeName] {
+            (answer.nodeID, answer.host, answer.port) = (broker.id, broker.host, broker.port)
+        } else {
+            answer.errorCode = .coordinatorNotAvailable
+        }
+        return answer
+    }
+
+    // MARK: JoinGroup
+
+    static func join(_ request: JoinGroupRequest, _ context: KafkaContext) async -> JoinGroupResponse {
+        let groups: any KafkaGroupService = context.services.groups
+        let join: ClassicJoin = ClassicJoin(request, clientID: context.clientID, host: context.caller.address)
+        let operation: ServiceOperation = .heartbeat(group: join.group, topics: join.subscribedTopics)
+        let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
+        var response: JoinGroupResponse = JoinGroupResponse()
+        response.memberID = request.memberID
+        if let refusal: KafkaFailure = calls.refusal(of: .heartbeat(group: join.group, topics: []))
+            ?? calls.refusal(of: operation, .topicsOfGroups)
+        {
+            response.errorCode = refusal.code
+            return response
+        }
+        if join.isNew, join.instanceID == nil, context.version >= 4 {
+            let reserved: Result<Void, KafkaFailure> = await KafkaCalls(context, .groups).change(operation) {
+                groups.reserveMemberID(for: join, completion: $0)
+            }
+            response.errorCode = reserved.refusal?.code ?? .memberIDRequired
+            if reserved.refusal == nil { response.memberID = join.memberID }
+            return response
+        }
+        let result: Result<ClassicJoined, KafkaFailure> = await calls.read(operation, until: context.end) {
+            groups.join(join, completion: $0)
+        }
+        response.errorCode = result.errorCode
+        guard case .success(let joined) = result else { return response }
+        return JoinGroupResponse(joined, protocolType: request.protocolType, version: context.version)
+    }
+
+    // MARK: SyncGroup, Heartbeat and LeaveGroup
+
+    static func sync(_ request: SyncGroupRequest, _ context: KafkaContext) async -> SyncGroupResponse {
+        let sync: ClassicSync = ClassicSync(
+            group: request.groupID, memberID: request.memberID, instanceID: request.instanceID.unlessEmpty,
+            generation: request.generationID,
+            assignments: request.assignments.map { ClassicAssignment(memberID: $0.memberID, assignment: $0.assignment) }
+        )
+        let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
+        let operation: ServiceOperation = .heartbeat(group: sync.group, topics: [])
+        let result: Result<[UInt8], KafkaFailure> = await calls.read(operation, until: context.end) {
+            context.services.groups.sync(sync, completion: $0)
+        }
+        var response: SyncGroupResponse = SyncGroupResponse()
+        response.errorCode = result.errorCode
+        guard case .success(let assignment) = result else { return response }
+        // A generation has one protocol, which the member learned together with the generation.
+        (response.protocolType, response.protocolName) = (request.protocolType, request.protocolName)
+        response.assignment = assignment
+        return response
+    }
+
+    static func heartbeat(_ request: HeartbeatRequest, _ context: KafkaContext) async -> HeartbeatResponse {
+        let name: GroupMemberName = GroupMemberName(group: request.groupID, member: request.memberID)
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        let result: Result<Void, KafkaFailure> = await calls.change(.heartbeat(group: name.group, topics: [])) {
+            context.services.groups.heartbeat(
+                name, instanceID: request.instanceID.unlessEmpty, generation: request.generationID, completion: $0)
+        }
+        var response: HeartbeatResponse = HeartbeatResponse()
+        response.errorCode = result.errorCode
+        return response
+    }
+
+    static func leave(_ request: LeaveGroupRequest, _ context: KafkaContext) async -> LeaveGroupResponse {
+        let calls: KafkaCalls = KafkaCalls(context, .groups)
+        var response: LeaveGroupResponse = LeaveGroupResponse()
+        if let refusal: KafkaFailure = calls.refusal(of: .leaveGroup(request.groupID)) {
+            response.errorCode = refusal.code
+            return response
+        }
+        var only: LeaveGroupRequest.Member = LeaveGroupRequest.Member()
+        only.memberID = request.memberID
+        let members: [LeaveGroupRequest.Member] = context.version >= 3 ? request.members : [only]
+        response.members = await calls.each(members) { (member) -> LeaveGroupResponse.Member in
+            let leave: ClassicLeave = ClassicLeave(
+                group: request.groupID, memberID: member.memberID, instanceID: member.instanceID.unlessEmpty)
+            let result: Result<Void, KafkaFailure> = await calls.change(.leaveGroup(leave.group)) {
+                context.services.groups.leave(leave, completion: $0)
+            }
+            return LeaveGroupResponse.Member(
+                memberID: member.memberID, instanceID: member.instanceID, errorCode: result.errorCode)
+        }
+        // From version 3 on, what concerns only one member is told beside that member.
+        let own: [KafkaErrorCode] = context.version >= 3 ? [.none, .unknownMemberID, .fencedInstanceID] : [.none]
+        if let general = response.members.first(where: { !own.contains($0.errorCode) }) {
+            response.errorCode = general.errorCode
+            response.members = []
+        }
+        return response
+    }
+}
+
+extension ClassicJoin {
+    /// Gives a member without an id a random one.
+    init(_ request: JoinGroupRequest, clientID: String, host: String) {
+        let instanceID: String? = request.instanceID.unlessEmpty
+        var memberID: String = request.memberID
+        if memberID.isEmpty {
+            memberID = (instanceID ?? clientID).cut(to: 200) + "-" + String(UInt128.random(in: 0 ... .max), radix: 16)
+        }
+        self.init(
+            group: request.groupID, memberID: memberID, isNew: request.memberID.isEmpty,
+            protocolType: request.protocolType,
+            protocols: request.protocols.map { ClassicProtocol(name: $0.name, metadata: $0.metadata) })
+        self.instanceID = instanceID
+        self.clientID = clientID.cut(to: GroupLimits().nameBytesMax)
+        clientHost = host
+        sessionTimeoutMs = UInt32(clamping: request.sessionTimeoutMs)
+        // Version 0 has one time-out for both.
+        rebalanceTimeoutMs = request.rebalanceTimeoutMs < 0 ? sessionTimeoutMs : UInt32(request.rebalanceTimeoutMs)
+    }
+}
+
+extension JoinGroupResponse {
+    init(_ joined: ClassicJoined, protocolType: String, version: Int16) {
+        self.init()
+        (generationID, memberID, leader) = (joined.generation, joined.memberID, joined.leader)
+        (self.protocolType, protocolName) = (protocolType, joined.protocolName)
+        let keepsOwn: Bool = joined.keepsAssignments && joined.leader == joined.memberID
+        // An older client would compute assignments that nobody gets, so it is told that it does not lead (KIP-814).
+        guard !keepsOwn || version >= 9 else {
+            leader += "-before"
+            return
+        }
+        skipAssignment = keepsOwn
+        members = joined.members.map { Member(memberID: $0.id, instanceID: $0.instanceID, metadata: $0.metadata) }
+    }
+}
+
+extension String? {
+    /// Some clients send an empty instance id for none.
+    var unlessEmpty: String? { self?.isEmpty == true ? nil : self }
+}
+
+extension String {
+    /// The longest start with at most this many bytes.
+    fileprivate func cut(to bytesMax: Int) -> String {
+        var bytes: Int = 0
+        let start: Substring.UnicodeScalarView = unicodeScalars.prefix { scalar in
+            bytes += UTF8.width(scalar)
+            return bytes <= bytesMax
+        }
+        return String(start)
+    }
+}
