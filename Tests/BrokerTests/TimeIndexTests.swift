@@ -22,6 +22,12 @@ import Testing
         #expect(Self.index.firstCandidate(from: 0, at: 10) == nil)
     }
 
+    @Test func theNewestTimeComesFromWholeSpans() {
+        #expect(Self.index.newest(in: 0..<60) == 9)
+        #expect(Self.index.newest(in: 21..<60) == 7)
+        #expect(Self.index.newest(in: 0..<39) == nil)
+    }
+
     @Test func aBatchCountsOnce() {
         var index = Self.index
         index.append(newest: 99, bytes: 1, end: 30)

@@ -118,7 +118,7 @@ public struct PartitionDescription: Hashable, Sendable {
     public var partition: UInt32
     /// The leader; nil if none is known, or if this node leads and can't serve yet.
     public var leader: MemberAddress?
-    /// The Raft term; 0 if this node has no replica.
+    /// The Raft term in which ``leader`` leads. Without a leader, that of this node's replica, or 0.
     public var term: UInt64
     /// The names of the nodes that should hold a replica.
     public var replicas: [String]
@@ -132,6 +132,9 @@ public struct PartitionDescription: Hashable, Sendable {
     package var isLedHere = false
     /// Whether this node has lost contact with ``leader``, which is then only a guess.
     package var isLeaderLost = false
+    /// Those of ``replicas`` that this node does not know to be behind or away, and the leader. Only the leader knows
+    /// which are behind.
+    package var inSync: [String] = []
     /// Why the answering node's replica is out of service; nil if it is not.
     public var problem: String?
     /// Creates a description of a partition.

@@ -30,6 +30,12 @@ public final class Partition: Sendable {
         /// See ``Partition/claimRemoval(from:to:)``.
         var removalsCounted: UInt64 = 0
         var waiters: [Waiter] = []
+        /// See ``Partition/committedBytes``.
+        var committedBytes: Int = 0
+        /// The part of `committedBytes` that the `waits` have been told of.
+        var announcedBytes: Int = 0
+        /// Unlike `waiters`, these span several partitions, and stay until they are cancelled.
+        var waits: [ObjectIdentifier: RecordWait] = [:]
     }
     private struct Waiter {
         var deadline: UInt64
@@ -84,16 +90,19 @@ public final class Partition: Sendable {
     public func read(
         from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
     ) throws(RequestError) -> FetchedBatches {
-        let highWatermark = highWatermark
-        let start = logStartOffset
-        var found = FetchedBatches(bytes: [], nextOffset: offset, highWatermark: highWatermark, logStartOffset: start)
-        found.partitionID = group.rawValue
-        guard offset >= start else { throw removed(offset) }
-        guard offset <= highWatermark else {
-            throw .invalid(
-                .offsetOutOfRange,
-                "offset \(offset) of \(topic)-\(number) is outside \(start)...\(highWatermark)")
-        }
+        let found: FetchedBatches = try read(from: offset, maxBytes: maxBytes, mayExceed: true, damaged: damaged)
+        counters.countConsumed(records: found.nextOffset - offset, bytes: found.bytes.count)
+        return found
+    }
+
+    /// Reads without counting the batches as consumed.
+    /// - Parameter mayExceed: whether a first batch of more than `maxBytes` is returned, or none.
+    func read(
+        from offset: UInt64, maxBytes: Int, mayExceed: Bool, damaged: (SegmentedLogError) -> Void
+    ) throws(RequestError) -> FetchedBatches {
+        var found: FetchedBatches = try emptyBatches(at: offset)
+        let highWatermark: UInt64 = found.highWatermark
+        guard offset <= highWatermark else { throw outside(offset, found) }
         guard offset < highWatermark else { return found }
         let frames: FrameBatch
         do throws(SegmentedLogError) {
@@ -104,14 +113,32 @@ public final class Partition: Sendable {
             if error.isDamage { damaged(error) }
             throw .storage("\(error)")
         }
+        guard mayExceed || Int(frames.headers.first?.payloadCount ?? 0) <= maxBytes else { return found }
         found.bytes.reserveCapacity(frames.byteCount)
         for (position, header) in frames.headers.enumerated() {
             found.bytes.append(contentsOf: frames.payload(position))
             found.nextOffset = header.baseOffset + UInt64(header.recordCount)
         }
-        counters.countConsumed(records: found.nextOffset - offset, bytes: found.bytes.count)
         return found
     }
+
+    /// The partition's offsets as the result of a read. Throws if `offset` was removed.
+    func emptyBatches(at offset: UInt64) throws(RequestError) -> FetchedBatches {
+        var found: FetchedBatches = FetchedBatches(
+            bytes: [], nextOffset: offset, highWatermark: highWatermark, logStartOffset: logStartOffset)
+        found.partitionID = group.rawValue
+        guard offset >= found.logStartOffset else { throw removed(offset) }
+        return found
+    }
+
+    func outside(_ offset: UInt64, _ found: FetchedBatches) -> RequestError {
+        .invalid(
+            .offsetOutOfRange,
+            "offset \(offset) of \(title) is outside \(found.logStartOffset)...\(found.highWatermark)")
+    }
+
+    /// See ``TimeIndexService/newestIndexedTime(topic:partition:in:)``.
+    func newestIndexedTime(in offsets: Range<UInt64>) -> Int64? { times.withLock { $0.newest(in: offsets) } }
 
     /// See ``TimeIndexService/skipRecords(olderThan:topic:partition:from:completion:)``. Blocks on the disk.
     func skipRecords(olderThan time: Int64, from offset: UInt64) -> UInt64 {
@@ -167,6 +194,30 @@ public final class Partition: Sendable {
         for waiter in late { waiter.body() }
     }
 
+    /// The bytes of the batches that were applied since the partition was opened.
+    var committedBytes: Int { state.withLock { $0.committedBytes } }
+
+    /// Tells a wait of all further commits.
+    /// - Returns: the ``committedBytes`` that it will not be told of; nil if too many wait, and it is not kept.
+    func add(_ wait: RecordWait) -> Int? {
+        state.withLock { state in
+            guard state.waits.count < Self.waitersMax, state.waits[ObjectIdentifier(wait)] == nil else { return nil }
+            state.waits[ObjectIdentifier(wait)] = wait
+            return state.announcedBytes
+        }
+    }
+
+    func remove(_ wait: RecordWait) { state.withLock { $0.waits[ObjectIdentifier(wait)] = nil } }
+
+    /// The number of waits that span several partitions.
+    package var waitCount: Int { state.withLock { $0.waits.count } }
+
+    /// Wakes all consumers, because the partition leaves this node or is out of service.
+    package func endWaiting() {
+        expire(now: .max)
+        for wait in state.withLock({ Array($0.waits.values) }) { wait.note(bytes: .max) }
+    }
+
     // MARK: called by the state machine
 
     /// Moves past an applied entry without examining its records or those of skipped entries before it.
@@ -175,6 +226,7 @@ public final class Partition: Sendable {
             if header.endOffset > state.highWatermark {
                 state.producers.skip(to: header.endOffset)
                 state.highWatermark = header.endOffset
+                state.committedBytes += Int(header.payloadCount)
             }
             state.applied = SnapshotPoint(index: header.index, term: header.term)
         }
@@ -187,19 +239,22 @@ public final class Partition: Sendable {
             if header.baseOffset > state.highWatermark { state.producers.skip(to: header.baseOffset) }
             state.producers.note(producer, count: header.recordCount, at: header.baseOffset)
             state.highWatermark = max(state.highWatermark, header.endOffset)
+            state.committedBytes += Int(header.payloadCount)
             state.applied = SnapshotPoint(index: header.index, term: header.term)
             return state.producers.isUnread && state.producersFailure == nil
         }
     }
 
     func wake() {
-        let waiters = state.withLock { state in
+        let (waiters, waits, bytes): ([Waiter], [ObjectIdentifier: RecordWait], Int) = state.withLock { state in
             let waiters = state.waiters
             state.waiters = []
             noteWaiters(state.waiters)
-            return waiters
+            defer { state.announcedBytes = state.committedBytes }
+            return (waiters, state.waits, state.committedBytes - state.announcedBytes)
         }
         for waiter in waiters { waiter.body() }
+        for wait in waits.values { wait.note(bytes: bytes) }
     }
 
     // MARK: retention

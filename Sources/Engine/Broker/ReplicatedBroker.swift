@@ -3,6 +3,7 @@
 public import Cluster
 import Raft
 import Records
+import Synchronization
 
 /// The broker service of one node, with a Raft group for each partition.
 public final class ReplicatedBroker: BrokerService {
@@ -13,7 +14,7 @@ public final class ReplicatedBroker: BrokerService {
     private let clusterID: String
     let members: MembershipTable
     private let member: Member
-    private let blocking: any BlockingExecutor
+    let blocking: any BlockingExecutor
     /// Nanoseconds on the clock that `expire` is called with.
     private let clock: @Sendable () -> UInt64
     private let budget: ProduceBudget
@@ -305,14 +306,21 @@ public final class ReplicatedBroker: BrokerService {
             && (local?.appliedTerm != status?.term || !isConfirmed(record.group))
         let all = members.current
         let replicas = topic.isEverywhere ? all.members.map(\.member.id) : record.replicas
+        let led: (leader: NodeID, term: Term)? = statuses.leadership(of: record.group)
+        func name(_ node: NodeID) -> String { all.member(node)?.member.name ?? "\(node)" }
         var description = PartitionDescription(
-            partition: number, leader: isDoubtful ? nil : leader(of: record.group), term: status?.term ?? 0,
-            replicas: replicas.map { all.member($0)?.member.name ?? "\($0)" },
+            partition: number, leader: isDoubtful ? nil : members.address(of: led?.leader),
+            term: led?.term ?? status?.term ?? 0, replicas: replicas.map(name),
             logStartOffset: local?.logStartOffset ?? 0, highWatermark: local?.highWatermark ?? 0,
             problem: statuses.outage(of: record.group)?.reason)
         description.offsets = local?.offsets(given: status)
         description.isLedHere = status?.role == .leader && description.leader != nil
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
+        let missing: MissingReplicas = inbox.counters.missingReplicas.withLock { $0 }
+        let isAway: Bool = statuses.outage(of: record.group) != nil
+        description.inSync = replicas.filter { node in
+            node == led?.leader || !missing.contains(node, of: record.group) && !(isAway && node == member.id)
+        }.map(name)
         return description
     }
 
@@ -406,6 +414,10 @@ extension ReplicatedBroker: TimeIndexService {
             let isTaken = blocking.offer { completion(.success(local.skipRecords(olderThan: time, from: offset))) }
             if !isTaken { completion(.failure(.tooManyReads)) }
         }
+    }
+
+    package func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64? {
+        topics.record(topic)?.group(of: partition).flatMap { topics.partition($0) }?.newestIndexedTime(in: offsets)
     }
 }
 

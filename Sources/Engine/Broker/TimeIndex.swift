@@ -11,6 +11,9 @@ package protocol TimeIndexService: Sendable {
     func skipRecords(
         olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
+
+    /// Returns the time of some record in a range of offsets: the newest that the index knows to lie there.
+    func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64?
 }
 
 /// The newest timestamp of each span of a log, without gaps from the log's start to ``endOffset``.
@@ -47,6 +50,12 @@ struct TimeIndex {
         }
         spans.append(span)
         endOffset = end
+    }
+
+    /// The newest time of the spans that lie wholly in a range. The oldest span is left out, because its first batch
+    /// may begin with removed records.
+    func newest(in offsets: Range<UInt64>) -> Int64? {
+        spans.dropFirst().lazy.filter { $0.offsets.clamped(to: offsets) == $0.offsets }.map(\.newest).max()
     }
 
     /// The first indexed offset from `offset` on whose span has a record at `time` or later.

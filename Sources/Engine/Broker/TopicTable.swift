@@ -108,7 +108,7 @@ public final class TopicTable: Sendable {
             content.sorted.removeAll { $0.group == group }
             return content.partitions.removeValue(forKey: group)
         }
-        removed?.expire(now: .max)
+        removed?.endWaiting()
     }
 
     /// Adds or replaces a local partition.

@@ -114,7 +114,7 @@ public final class Node {
         } outageObserver: { group, outage in
             statuses.set(outage, of: group)
             // Wake the consumers that wait on a partition that is out of service.
-            if outage != nil { topics.partition(group)?.expire(now: .max) }
+            if outage != nil { topics.partition(group)?.endWaiting() }
         } leaderObserver: { group, term, leader in
             statuses.note(leader: leader, of: group, term: term)
             keeper.noteLeaderElsewhere(of: group)

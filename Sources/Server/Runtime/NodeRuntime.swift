@@ -72,8 +72,8 @@ package final class NodeRuntime: Sendable {
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
         var keyValue: any KeyValueBatchService
-        var broker: any BrokerService & TimeIndexService
-        package var topics: any TopicAdministration
+        var broker: any BrokerService & TimeIndexService & LeaderService
+        package var topics: any TopicAdministration & TopicValidation
         var consumerGroups: ReplicatedGroups
         var administration: any ClusterAdministration
         package var access: any GuardedAccessService

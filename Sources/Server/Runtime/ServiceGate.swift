@@ -136,6 +136,34 @@ extension ServiceGate: TimeIndexService {
         current.broker.skipRecords(
             olderThan: time, topic: topic, partition: partition, from: offset, completion: completion)
     }
+
+    package func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64? {
+        current?.broker.newestIndexedTime(topic: topic, partition: partition, in: offsets)
+    }
+}
+
+extension ServiceGate: LeaderService {
+    /// Avoids copying all of `Services`, because producers and consumers read this on every request.
+    private var leader: (any LeaderService)? { services.withLock { $0?.broker } }
+
+    package func leadership(topic: String, partition: UInt32) -> Leadership? {
+        leader?.leadership(topic: topic, partition: partition)
+    }
+
+    package func fetch(
+        _ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void
+    ) {
+        guard let leader else { return completion(FetchedPartitions(failing: positions.count, with: notYet)) }
+        leader.fetch(positions, maxBytes: maxBytes, completion: completion)
+    }
+
+    package func end(
+        ofTerm term: UInt64, topic: String, partition: UInt32,
+        completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void
+    ) {
+        guard let leader else { return completion(.failure(notYet)) }
+        leader.end(ofTerm: term, topic: topic, partition: partition, completion: completion)
+    }
 }
 
 extension ServiceGate: TopicAdministration {

@@ -38,6 +38,8 @@ public final class HostCounters: Sendable {
     public let underReplicatedPartitions = Atomic<UInt64>(0)
     /// Replication lag and snapshot progress, refreshed once a second.
     public let progress = Mutex(ReplicationProgress())
+    /// Refreshed once a second.
+    package let missingReplicas: Mutex<MissingReplicas> = Mutex(MissingReplicas())
 
     /// Creates counters at zero.
     public init() {}
@@ -70,6 +72,9 @@ extension ClusterHost {
             peers.lastContact(of: $0) != nil
         }
         inbox.counters.progress.withLock { $0 = progress }
+        let silent: [NodeID] = all.map(\.id).filter { $0 != member.id && peers.lastContact(of: $0) == nil }
+        let missing: MissingReplicas = MissingReplicas(behind: replication.behind, silent: silent)
+        inbox.counters.missingReplicas.withLock { $0 = missing }
     }
 
     private func refreshPeerBytes() {

@@ -34,11 +34,14 @@ public final class StatusTable: Sendable {
     }
 
     /// Returns the leader of a local or remote group, or nil if none is known.
-    public func leader(of group: GroupID) -> NodeID? {
+    public func leader(of group: GroupID) -> NodeID? { leadership(of: group)?.leader }
+
+    /// Returns the leader of a local or remote group with the term in which it leads.
+    package func leadership(of group: GroupID) -> (leader: NodeID, term: Term)? {
         let own = status(of: group)
-        if let leader = own?.leader { return leader }
+        if let own, let leader = own.leader { return (leader, own.term) }
         guard let told = leaderTable.withLock({ $0[group] }), told.term >= own?.term ?? 0 else { return nil }
-        return told.leader
+        return (told.leader, told.term)
     }
 
     /// Records that contact with a peer is lost. Its announcements stay as hints, because clients may still reach it.

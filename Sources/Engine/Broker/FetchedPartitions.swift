@@ -1,0 +1,133 @@
+// One read over many partitions with one budget of bytes, and one wait for more records in any of them. A wait holds no
+// records, and must never miss a batch that was committed after the read began.
+package import Cluster
+import SegmentedLog
+import Synchronization
+
+/// Where a consumer reads one partition.
+package struct FetchPosition: Hashable, Sendable {
+    package let topic: String
+    package let partition: UInt32
+    package let offset: UInt64
+    /// The bytes that this partition may contribute.
+    package let maxBytes: Int
+
+    package init(topic: String, partition: UInt32, offset: UInt64, maxBytes: Int) {
+        (self.topic, self.partition, self.offset, self.maxBytes) = (topic, partition, offset, maxBytes)
+    }
+}
+
+/// What a read over many partitions found.
+package struct FetchedPartitions: Sendable {
+    /// The answer for one position.
+    package struct Part: Sendable {
+        /// The term in which this node leads the partition; nil if it can't serve the partition.
+        package let term: UInt64?
+        package let batches: Result<FetchedBatches, RequestError>
+    }
+
+    /// The read ends after this many batches that were read and did not fit, because each has cost a read.
+    static let missesMax: Int = 8
+
+    /// In the order of the positions.
+    package private(set) var parts: [Part] = []
+    /// The bytes of all batches.
+    package private(set) var byteCount: Int = 0
+    /// Whether committed records were left out. The consumer should then ask again, and not wait.
+    package private(set) var isCut: Bool = false
+    /// Each partition with its ``Partition/committedBytes`` before it was read.
+    private var marks: [(partition: Partition, bytes: Int)] = []
+    private var missCount: Int = 0
+    private var traffic: [(counters: TopicCounters, records: UInt64, bytes: Int)] = []
+
+    package init(failing count: Int, with error: RequestError) {
+        parts = Array(repeating: Part(term: nil, batches: .failure(error)), count: count)
+    }
+
+    /// Blocks on the disk, unless `maxBytes` is nil: it then reads only the partitions' offsets.
+    /// - Parameter confirmed: the partitions whose leader a majority has confirmed. Only these know their end.
+    init(
+        reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], maxBytes: Int?,
+        confirmed: Set<GroupID>, damaged: (GroupID, SegmentedLogError) -> Void
+    ) {
+        for (source, position) in zip(sources, positions) {
+            switch source {
+            case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
+            case .success(let local):
+                marks.append((local, local.committedBytes))
+                let batches: Result<FetchedBatches, RequestError> = Result { () throws(RequestError) in
+                    let found: FetchedBatches = try read(local, at: position, budget: maxBytes, damaged)
+                    guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
+                    throw local.outside(position.offset, found)
+                }
+                parts.append(Part(term: local.appliedTerm, batches: batches))
+            }
+        }
+    }
+
+    /// - Parameter budget: the bytes of all partitions together.
+    private mutating func read(
+        _ local: Partition, at position: FetchPosition, budget: Int?,
+        _ damaged: (GroupID, SegmentedLogError) -> Void
+    ) throws(RequestError) -> FetchedBatches {
+        let offset: UInt64 = position.offset
+        var found: FetchedBatches = try local.emptyBatches(at: offset)
+        guard offset < found.highWatermark else { return found }
+        if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
+            let limit: Int = max(min(budget - byteCount, position.maxBytes), 0)
+            found = try local.read(from: offset, maxBytes: limit, mayExceed: byteCount == 0) {
+                damaged(local.group, $0)
+            }
+            byteCount += found.bytes.count
+            traffic.append((local.counters, found.nextOffset - offset, found.bytes.count))
+            if found.bytes.isEmpty { missCount += 1 }
+        }
+        if found.nextOffset < found.highWatermark { isCut = true }
+        return found
+    }
+
+    /// Adds the batches to their topics' metrics. A read that is dropped for a larger one does not count.
+    package func countAsConsumed() {
+        for (counters, records, bytes) in traffic { counters.countConsumed(records: records, bytes: bytes) }
+    }
+
+    /// Frees the ``parts`` before a wait.
+    package mutating func dropParts() { (parts, traffic) = ([], []) }
+
+    /// Calls `ready` once, on any thread, when the partitions have together committed `bytes` since they were read, or
+    /// one of them has left this node. The caller must cancel the wait, at the latest when its own time is over.
+    package func wait(forBytes bytes: Int, ready: @escaping @Sendable () -> Void) -> RecordWait {
+        RecordWait(marks, bytes: bytes, ready: ready)
+    }
+}
+
+/// A wait for new records in any of several partitions.
+package final class RecordWait: Sendable {
+    private let partitions: [Partition]
+    private let state: Mutex<(missing: Int, ready: (@Sendable () -> Void)?)>
+
+    fileprivate init(_ marks: [(partition: Partition, bytes: Int)], bytes: Int, ready: @escaping @Sendable () -> Void) {
+        partitions = marks.map(\.partition)
+        state = Mutex((max(bytes, 1), ready))
+        for (partition, seen) in marks {
+            if let announced: Int = partition.add(self) { note(bytes: announced - seen) }
+        }
+    }
+
+    /// Counts newly committed bytes. They are negative for bytes that the read saw before they were announced.
+    func note(bytes: Int) {
+        let ready: (@Sendable () -> Void)? = state.withLock { state in
+            guard state.ready != nil else { return nil }
+            guard bytes < state.missing else { return state.ready.take() }
+            state.missing -= bytes
+            return nil
+        }
+        ready?()
+    }
+
+    /// Takes the wait out of its partitions. `ready` is not called afterwards, unless its call has begun.
+    package func cancel() {
+        state.withLock { $0.ready = nil }
+        for partition in partitions { partition.remove(self) }
+    }
+}

@@ -1,0 +1,151 @@
+// What a client that tracks leaders and their terms asks of a partition's leader: one read over many partitions, and
+// where a term ends. A leader must never call an offset out of range that its successor may have committed.
+package import Cluster
+import Raft
+import SegmentedLog
+
+/// A partition that this node leads and can serve, as far as the node knows.
+package struct Leadership: Hashable, Sendable {
+    package let term: UInt64
+    package let logStartOffset: UInt64
+}
+
+/// Where the records of a term end.
+package struct TermEnd: Hashable, Sendable {
+    /// The newest term of the log that is not above the one that was asked for.
+    package let term: UInt64
+    /// The first offset of a later term; the end of the log for the leader's own term.
+    package let offset: UInt64
+}
+
+/// The reads that only a partition's leader answers.
+package protocol LeaderService: Sendable {
+    /// Returns nil unless this node leads the partition and has applied an entry of its own term. Does not wait.
+    func leadership(topic: String, partition: UInt32) -> Leadership?
+
+    /// Reads committed batches of many partitions, in their order, until `maxBytes` are used. Waits for no records.
+    ///
+    /// The first batch that is found is returned whatever its size, so that a consumer always advances.
+    func fetch(_ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void)
+
+    /// Finds the end of a term, once a majority has confirmed the leader. Completes with nil for a future term.
+    func end(
+        ofTerm term: UInt64, topic: String, partition: UInt32,
+        completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void)
+}
+
+extension ReplicatedBroker: LeaderService {
+    package func leadership(topic: String, partition: UInt32) -> Leadership? {
+        guard let group: GroupID = topics.record(topic)?.group(of: partition),
+            let local: Partition = try? readable(group, topic, partition, from: .leader)
+        else { return nil }
+        return Leadership(term: local.appliedTerm, logStartOffset: local.logStartOffset)
+    }
+
+    package func fetch(
+        _ positions: [FetchPosition], maxBytes: Int, completion: @escaping @Sendable (FetchedPartitions) -> Void
+    ) {
+        // Two answers need a majority's word: that a partition does not exist, and that an offset is beyond the end.
+        let sources: [Result<Partition, RequestError>] = positions.map { source(of: $0) }
+        var doubted: Set<GroupID> = []
+        for (position, source) in zip(positions, sources) {
+            if let group: GroupID = Self.doubt(source, at: position.offset) { doubted.insert(group) }
+        }
+        guard !doubted.isEmpty else { return read(sources, positions, maxBytes, confirmed: [], completion) }
+        inbox.confirm(doubted.sorted(), patience: Self.confirmationPatience) { [self] confirmed in
+            let settled: [Result<Partition, RequestError>] = positions.map { position in
+                let found: Result<Partition, RequestError> = source(of: position)
+                guard let group: GroupID = Self.doubt(found, at: position.offset), !confirmed.contains(group) else {
+                    return found
+                }
+                return .failure(.unavailable("no majority has confirmed this node's view of the partition; try again"))
+            }
+            read(settled, positions, maxBytes, confirmed: confirmed, completion)
+        }
+    }
+
+    private func source(of position: FetchPosition) -> Result<Partition, RequestError> {
+        let (topic, number): (String, UInt32) = (position.topic, position.partition)
+        if let error: RequestError = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
+            return .failure(error)
+        }
+        guard let group: GroupID = topics.record(topic)?.group(of: number) else {
+            return .failure(.invalid(.unknownTopic, "there is no partition \(number) of a topic \(topic.excerpt)"))
+        }
+        return Result { () throws(RequestError) in try readable(group, topic, number, from: .leader) }
+    }
+
+    /// The group that must be confirmed before a read from this source is refused.
+    private static func doubt(_ source: Result<Partition, RequestError>, at offset: UInt64) -> GroupID? {
+        switch source {
+        case .success(let local): local.isBeyondLog(offset) ? local.group : nil
+        case .failure(.invalid(.unknownTopic, _)): GroupID.controller
+        case .failure: nil
+        }
+    }
+
+    private func read(
+        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ maxBytes: Int,
+        confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
+    ) {
+        let inbox: HostInbox = inbox
+        let collect: @Sendable (_ maxBytes: Int?) -> FetchedPartitions = { maxBytes in
+            FetchedPartitions(reading: sources, at: positions, maxBytes: maxBytes, confirmed: confirmed) {
+                group, damage in
+                inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
+            }
+        }
+        let hasRecords: Bool = zip(sources, positions).contains { source, position in
+            guard case .success(let local) = source else { return false }
+            return position.offset < local.highWatermark
+        }
+        guard hasRecords else { return completion(collect(nil)) }
+        let isTaken: Bool = blocking.offer { completion(collect(min(maxBytes, BrokerLimits.fetchBytesMax))) }
+        if !isTaken { completion(FetchedPartitions(failing: positions.count, with: .tooManyReads)) }
+    }
+
+    package func end(
+        ofTerm term: UInt64, topic: String, partition: UInt32,
+        completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void
+    ) {
+        locate(topic, partition, patience: Self.confirmationPatience, completion) { [self] group in
+            do throws(RequestError) {
+                let local: Partition = try readable(group, topic, partition, from: .leader)
+                confirmEnd(of: local, from: .leader, completion) { [self] confirmed in
+                    let isTaken: Bool = blocking.offer { completion(confirmed.end(ofTerm: term)) }
+                    if !isTaken { completion(.failure(.tooManyReads)) }
+                }
+            } catch {
+                completion(.failure(error))
+            }
+        }
+    }
+}
+
+extension Partition {
+    /// Whether an offset is beyond the records that are committed or on their way. A producer with `Acks.leader`
+    /// learns offsets that are not committed yet.
+    func isBeyondLog(_ offset: UInt64) -> Bool { offset > highWatermark && offset > log.nextOffset }
+
+    /// See ``LeaderService/end(ofTerm:topic:partition:completion:)``. Blocks on the disk.
+    fileprivate func end(ofTerm term: UInt64) -> Result<TermEnd?, RequestError> {
+        let current: UInt64 = appliedTerm
+        guard term < current else {
+            return .success(term == current ? TermEnd(term: term, offset: max(highWatermark, log.nextOffset)) : nil)
+        }
+        // Terms never fall along a log, so bisection finds the first entry of a later one.
+        var (low, high): (UInt64, UInt64) = (log.firstIndex, log.lastIndex + 1)
+        while low < high {
+            let middle: UInt64 = low + (high - low) / 2
+            if log.term(at: middle) ?? 0 > term { high = middle } else { low = middle + 1 }
+        }
+        do throws(SegmentedLogError) {
+            // The log has no such entry if all its records were removed.
+            let offset: UInt64 = try log.header(at: low)?.baseOffset ?? highWatermark
+            let before: UInt64 = log.term(at: low - 1) ?? 0
+            return .success(TermEnd(term: before == 0 ? term : min(before, term), offset: max(offset, logStartOffset)))
+        } catch {
+            return .failure(.storage("\(error)"))
+        }
+    }
+}
