@@ -302,8 +302,17 @@ extension BrokerGRPCService {
         case .startEarliest: return offsets.logStartOffset
         case .startLatest: return offsets.highWatermark
         case .startTimestamp:
-            let search = TimestampSearch(broker: broker, pending: pending, request: request)
-            return try await besideEventLoops { try await search.offset(in: offsets, until: end) }
+            let search: TimestampSearch = TimestampSearch(
+                broker: broker, pending: pending, topic: request.topic, partition: request.partition,
+                from: request.allowFollower ? .any : .leader, until: end)
+            do {
+                let found: TimestampSearch.Match? = try await besideEventLoops {
+                    try await search.first(atOrAfter: request.timestampMs, in: offsets)
+                }
+                return found?.offset ?? offsets.highWatermark
+            } catch let error as RequestError {
+                throw error.status
+            }
         case .UNRECOGNIZED(let number):
             throw RequestError.invalid(
                 .unsupported, "start_from \(number) is not known; use OFFSET, EARLIEST, LATEST or TIMESTAMP"

@@ -1,0 +1,114 @@
+// Finds records by their timestamps. Timestamps come in any order, so it reads the records from the start of the log,
+// except for the parts that the broker's index rules out. It decodes records, so it must not run on an event loop.
+package import Broker
+import Cluster
+import Records
+
+/// A search in one partition. Its calls throw `RequestError`.
+package struct TimestampSearch: Sendable {
+    /// A record that was found.
+    package struct Match: Hashable, Sendable {
+        package let offset: UInt64
+        package let timestamp: Int64
+        /// The term in which it was written.
+        package let leaderEpoch: Int32
+    }
+
+    private static let fetchBytes: Int = 1024 * 1024
+
+    private let broker: any BrokerService
+    private let pending: PendingRequests
+    private let topic: String
+    private let partition: UInt32
+    private let replica: ReadReplica
+    private let end: StreamEnd
+
+    /// - Parameter end: stops the search.
+    package init(
+        broker: any BrokerService, pending: PendingRequests, topic: String, partition: UInt32,
+        from replica: ReadReplica, until end: StreamEnd
+    ) {
+        (self.broker, self.pending, self.topic, self.partition) = (broker, pending, topic, partition)
+        (self.replica, self.end) = (replica, end)
+    }
+
+    /// Returns the first record at or after a time.
+    package func first(atOrAfter time: Int64, in offsets: PartitionOffsets) async throws -> Match? {
+        try await scan(offsets, from: time, findsNewest: false)
+    }
+
+    /// Returns the first of the records with the newest time.
+    package func newest(in offsets: PartitionOffsets) async throws -> Match? {
+        // With the index complete, the scan can begin at a time that few records reach.
+        _ = try await skip(olderThan: .max, from: offsets.logStartOffset, below: offsets.highWatermark)
+        let range: Range<UInt64> = min(offsets.logStartOffset, offsets.highWatermark)..<offsets.highWatermark
+        let known: Int64? = index?.newestIndexedTime(topic: topic, partition: partition, in: range)
+        return try await scan(offsets, from: known ?? .min, findsNewest: true)
+    }
+
+    private var index: (any TimeIndexService)? { broker as? any TimeIndexService }
+
+    /// - Parameter findsNewest: goes on after a match, and then looks only for newer records.
+    private func scan(_ offsets: PartitionOffsets, from earliest: Int64, findsNewest: Bool) async throws -> Match? {
+        var (next, time): (UInt64, Int64) = (offsets.logStartOffset, earliest)
+        var found: Match?
+        while true {
+            next = try await skip(olderThan: time, from: next, below: offsets.highWatermark)
+            guard next < offsets.highWatermark else { return found }
+            for batch in try await batches(at: next) where next < offsets.highWatermark {
+                if let match: Match = Self.match(in: batch, from: next, at: time, findsNewest: findsNewest) {
+                    guard findsNewest, match.timestamp < .max else { return match }
+                    (found, time) = (match, match.timestamp + 1)
+                }
+                next = max(batch.endOffset, next + 1)
+            }
+        }
+    }
+
+    /// Returns the first offset from `offset` on that the index can't rule out.
+    private func skip(olderThan time: Int64, from offset: UInt64, below limit: UInt64) async throws -> UInt64 {
+        guard let index else { return offset }
+        var next: UInt64 = offset
+        while next < limit {
+            let from: UInt64 = next
+            next = try await pending.run(.read, until: end) {
+                index.skipRecords(olderThan: time, topic: topic, partition: partition, from: from, completion: $0)
+            }.get()
+            if next == from { break }
+        }
+        return next
+    }
+
+    /// Returns at least one batch.
+    private func batches(at offset: UInt64) async throws -> [RecordBatchView] {
+        let fetched: FetchedBatches = try await pending.run(.read, until: end) {
+            broker.fetch(
+                topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes, waitMilliseconds: 0,
+                from: replica, completion: $0)
+        }.get()
+        let batches: [RecordBatchView] = RecordBatchView.split(fetched.bytes).batches
+        guard !batches.isEmpty else {
+            throw RequestError.storage("the record batch at offset \(offset) of \(topic)-\(partition) can't be read")
+        }
+        return batches
+    }
+
+    /// Looks at a batch's records from `start` on. The match is at `start` if only the batch's header can be read.
+    private static func match(
+        in batch: RecordBatchView, from start: UInt64, at time: Int64, findsNewest: Bool
+    ) -> Match? {
+        let newest: Int64 = batch.newestTimestamp
+        guard newest >= time else { return nil }
+        guard var reader = try? batch.readerWithoutHeaders() else {
+            return Match(offset: start, timestamp: newest, leaderEpoch: batch.leaderEpoch)
+        }
+        var found: Match?
+        while let record: Record = try? reader.next() {
+            guard record.offset >= start, record.timestamp >= time else { continue }
+            if let found, found.timestamp >= record.timestamp { continue }
+            found = Match(offset: record.offset, timestamp: record.timestamp, leaderEpoch: batch.leaderEpoch)
+            if !findsNewest { break }
+        }
+        return found
+    }
+}
