@@ -1,0 +1,136 @@
+// Fetch: reads all partitions of a request with one budget of bytes. If that gives too little, it waits once for more
+// in any of them, and reads again. It keeps no sessions, and no records while it waits.
+import Broker
+import Cluster
+import FrontEndKit
+import KafkaProtocol
+
+struct FetchHandler {
+    private let request: FetchRequest
+    private let context: KafkaContext
+    /// For each topic of the request, why it may not be read.
+    private let refusals: [KafkaFailure?]
+    /// The partitions of the other topics, in the request's order.
+    private var positions: [FetchPosition] = []
+    private var leaderEpochs: [Int32] = []
+
+    static func answer(_ request: FetchRequest, _ context: KafkaContext) async -> FetchResponse {
+        guard request.sessionID == 0 || request.sessionEpoch <= 0 else {
+            // The client goes on with full requests.
+            var response: FetchResponse = FetchResponse()
+            response.errorCode = .fetchSessionIDNotFound
+            return response
+        }
+        return await FetchHandler(request, context).answer()
+    }
+
+    private init(_ request: FetchRequest, _ context: KafkaContext) {
+        self.request = request
+        self.context = context
+        refusals = request.topics.map { Self.refusal(of: $0.name, context) }
+        for (topic, refusal) in zip(request.topics, refusals) where refusal == nil {
+            for partition in topic.partitions {
+                // A negative number becomes one that no topic and no log reaches.
+                positions.append(
+                    FetchPosition(
+                        topic: topic.name, partition: UInt32(bitPattern: partition.index),
+                        offset: UInt64(bitPattern: partition.fetchOffset), maxBytes: Int(partition.maxBytes)))
+                leaderEpochs.append(partition.currentLeaderEpoch)
+            }
+        }
+    }
+
+    private static func refusal(of topic: String, _ context: KafkaContext) -> KafkaFailure? {
+        context.check(.consume(topic), denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower)
+    }
+
+    private var maxBytes: Int { min(max(Int(request.maxBytes), 0), context.answerBytesMax) }
+
+    private func answer() async -> FetchResponse {
+        var fetched: FetchedPartitions = await read()
+        let missing: Int = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
+        if missing > 0, request.maxWaitMs > 0, mayWait(after: fetched) {
+            fetched.dropParts()
+            await wait(forBytes: missing, after: fetched)
+            fetched = await read()
+        }
+        // A permission may have been revoked meanwhile.
+        await context.confirm()
+        fetched.countAsConsumed()
+        return response(fetched)
+    }
+
+    private func read() async -> FetchedPartitions {
+        let result: Result<FetchedPartitions, RequestError> = await context.services.pending.run(.read) { done in
+            context.services.broker.fetch(positions, maxBytes: maxBytes) { done(.success($0)) }
+        }
+        switch result {
+        case .success(let fetched): return fetched
+        case .failure(let error): return FetchedPartitions(failing: positions.count, with: error)
+        }
+    }
+
+    /// A client must learn of an error at once, because it then looks for another leader.
+    private func mayWait(after fetched: FetchedPartitions) -> Bool {
+        guard !positions.isEmpty, !fetched.isCut, refusals.allSatisfy({ $0 == nil }) else { return false }
+        return zip(fetched.parts, leaderEpochs).allSatisfy { part, epoch in
+            if case .success = batches(of: part, leaderEpoch: epoch) { true } else { false }
+        }
+    }
+
+    /// Also ends when the client's time is over, when its connection closes, and when the node drains.
+    private func wait(forBytes bytes: Int, after fetched: FetchedPartitions) async {
+        var wait: RecordWait?
+        let _: Result<Void, RequestError> = await context.services.pending.run(
+            .read, within: Int64(request.maxWaitMs), until: context.end
+        ) { done in
+            wait = fetched.wait(forBytes: bytes) { done(.success(())) }
+        }
+        wait?.cancel()
+    }
+
+    private func batches(of part: FetchedPartitions.Part, leaderEpoch: Int32) -> Result<FetchedBatches, KafkaFailure> {
+        if let term: UInt64 = part.term, let failure: KafkaFailure = KafkaFailure(leaderEpoch: leaderEpoch, term: term)
+        {
+            return .failure(failure)
+        }
+        return part.batches.mapError { error in
+            context.note(error)
+            return KafkaFailure(reading: error, knowsStorageError: context.version >= 6)
+        }
+    }
+
+    private func response(_ fetched: FetchedPartitions) -> FetchResponse {
+        var response: FetchResponse = FetchResponse()
+        var next: Int = 0
+        for (asked, earlier) in zip(request.topics, refusals) {
+            var topic: FetchResponse.Topic = FetchResponse.Topic()
+            topic.name = asked.name
+            let refusal: KafkaFailure? = earlier ?? Self.refusal(of: asked.name, context)
+            for partition in asked.partitions {
+                let result: Result<FetchedBatches, KafkaFailure> =
+                    refusal.map { .failure($0) } ?? batches(of: fetched.parts[next], leaderEpoch: leaderEpochs[next])
+                topic.partitions.append(self.partition(partition.index, result))
+                if earlier == nil { next += 1 }
+            }
+            response.topics.append(topic)
+        }
+        return response
+    }
+
+    private func partition(_ index: Int32, _ result: Result<FetchedBatches, KafkaFailure>) -> FetchResponse.Partition {
+        var partition: FetchResponse.Partition = FetchResponse.Partition()
+        partition.index = index
+        switch result {
+        case .failure(let failure): partition.errorCode = failure.code
+        case .success(let batches):
+            partition.highWatermark = Int64(clamping: batches.highWatermark)
+            // Without transactions every committed record is stable.
+            partition.lastStableOffset = partition.highWatermark
+            partition.logStartOffset = Int64(clamping: batches.logStartOffset)
+            if request.isolationLevel == 1 { partition.abortedTransactions = [] }
+            partition.records = batches.bytes
+        }
+        return partition
+    }
+}

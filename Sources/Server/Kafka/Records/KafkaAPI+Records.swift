@@ -1,0 +1,16 @@
+// The APIs that write and read records.
+package import Broker
+import KafkaProtocol
+
+/// What these APIs ask of the broker.
+package typealias KafkaRecordService = BrokerService & TimeIndexService & LeaderService
+
+extension KafkaAPI {
+    static let records: [KafkaAPI] = [
+        KafkaAPI(pipelined: ProduceHandler.start),
+        KafkaAPI(InitProducerIDHandler.answer),
+        KafkaAPI(FetchHandler.answer),
+        KafkaAPI(OffsetHandlers.listOffsets),
+        KafkaAPI(OffsetHandlers.offsetForLeaderEpoch),
+    ]
+}

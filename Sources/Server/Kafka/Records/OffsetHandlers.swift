@@ -1,0 +1,184 @@
+// ListOffsets and OffsetForLeaderEpoch: one question for each partition, which its leader answers once a majority has
+// confirmed it. A consumer moves to these offsets, so they must never come from a deposed leader.
+import Broker
+import Cluster
+import FrontEndKit
+import KafkaProtocol
+
+enum OffsetHandlers {
+    /// The partitions of one request that wait for their majorities at the same time.
+    static let concurrentMax: Int = 64
+    /// After this time, the partitions of a request that have not begun get a retriable error.
+    static let timeMax: Duration = .seconds(20)
+
+    /// One partition of a request.
+    private struct Question<Value: Sendable>: Sendable {
+        let topic: String
+        let index: Int32
+        let leaderEpoch: Int32
+        let value: Value
+
+        /// A negative index becomes a number that no topic reaches.
+        var partition: UInt32 { UInt32(bitPattern: index) }
+    }
+
+    private typealias Position = (offset: Int64, timestamp: Int64, leaderEpoch: Int32)
+
+    static func listOffsets(_ request: ListOffsetsRequest, _ context: KafkaContext) async -> ListOffsetsResponse {
+        let questions: [Question<Int64>] = request.topics.flatMap { topic in
+            topic.partitions.map {
+                Question(topic: topic.name, index: $0.index, leaderEpoch: $0.currentLeaderEpoch, value: $0.timestamp)
+            }
+        }
+        // A search holds records in memory, and the context's `end` takes one waiter.
+        let searches: Bool = questions.contains {
+            $0.value != ListOffsetsRequest.latest && $0.value != ListOffsetsRequest.earliest
+        }
+        var results: ArraySlice<Result<Position?, KafkaFailure>> = await ask(
+            questions, atOnce: searches ? 1 : concurrentMax, context
+        ) { try await position(for: $0, context) }
+        var response: ListOffsetsResponse = ListOffsetsResponse()
+        for asked in request.topics {
+            var topic: ListOffsetsResponse.Topic = ListOffsetsResponse.Topic()
+            topic.name = asked.name
+            for question in asked.partitions {
+                var partition: ListOffsetsResponse.Partition = ListOffsetsResponse.Partition()
+                partition.index = question.index
+                switch results.removeFirst() {
+                case .success(let found?): (partition.offset, partition.timestamp, partition.leaderEpoch) = found
+                case .success(nil): break
+                case .failure(let failure): partition.errorCode = failure.code
+                }
+                topic.partitions.append(partition)
+            }
+            response.topics.append(topic)
+        }
+        return response
+    }
+
+    /// Returns nil if no record has such a time.
+    private static func position(for question: Question<Int64>, _ context: KafkaContext) async throws -> Position? {
+        let (services, time): (KafkaServices, Int64) = (context.services, question.value)
+        guard time >= (context.version >= 7 ? ListOffsetsRequest.maxTimestamp : ListOffsetsRequest.earliest) else {
+            throw KafkaFailure(.unsupportedVersion, "this version of ListOffsets has no timestamp \(time)")
+        }
+        let offsets: PartitionOffsets = try await services.pending.run(.read) {
+            services.broker.offsets(topic: question.topic, partition: question.partition, completion: $0)
+        }.get()
+        let term: UInt64 = try term(for: question, context)
+        if time == ListOffsetsRequest.latest {
+            return (Int64(clamping: offsets.highWatermark), -1, Int32(clamping: term))
+        }
+        // The first record's epoch would cost a read, and clients do without it.
+        if time == ListOffsetsRequest.earliest { return (Int64(clamping: offsets.logStartOffset), -1, -1) }
+        let search: TimestampSearch = TimestampSearch(
+            broker: services.broker, pending: services.pending, topic: question.topic, partition: question.partition,
+            from: .leader, until: context.end)
+        do {
+            let found: TimestampSearch.Match? = try await besideEventLoops {
+                if time == ListOffsetsRequest.maxTimestamp { return try await search.newest(in: offsets) }
+                return try await search.first(atOrAfter: time, in: offsets)
+            }
+            return found.map { (Int64(clamping: $0.offset), $0.timestamp, $0.leaderEpoch) }
+        } catch RequestError.invalid(.offsetOutOfRange, _) {
+            throw RequestError.unavailable("records were removed during the search; try again")
+        }
+    }
+
+    static func offsetForLeaderEpoch(
+        _ request: OffsetForLeaderEpochRequest, _ context: KafkaContext
+    ) async -> OffsetForLeaderEpochResponse {
+        let questions: [Question<Int32>] = request.topics.flatMap { topic in
+            topic.partitions.map {
+                Question(topic: topic.name, index: $0.index, leaderEpoch: $0.currentLeaderEpoch, value: $0.leaderEpoch)
+            }
+        }
+        var results: ArraySlice<Result<TermEnd?, KafkaFailure>> = await ask(questions, atOnce: concurrentMax, context) {
+            try await end(for: $0, context)
+        }
+        var response: OffsetForLeaderEpochResponse = OffsetForLeaderEpochResponse()
+        for asked in request.topics {
+            var topic: OffsetForLeaderEpochResponse.Topic = OffsetForLeaderEpochResponse.Topic()
+            topic.name = asked.name
+            for question in asked.partitions {
+                var partition: OffsetForLeaderEpochResponse.Partition = OffsetForLeaderEpochResponse.Partition()
+                partition.index = question.index
+                switch results.removeFirst() {
+                case .success(let end?):
+                    (partition.leaderEpoch, partition.endOffset) = (
+                        Int32(clamping: end.term), Int64(clamping: end.offset)
+                    )
+                case .success(nil): break
+                case .failure(let failure): partition.errorCode = failure.code
+                }
+                topic.partitions.append(partition)
+            }
+            response.topics.append(topic)
+        }
+        return response
+    }
+
+    /// Returns nil for an epoch that the log does not reach, and for a negative one.
+    private static func end(for question: Question<Int32>, _ context: KafkaContext) async throws -> TermEnd? {
+        let found: TermEnd? = try await context.services.pending.run(.read) {
+            context.services.broker.end(
+                ofTerm: UInt64(exactly: question.value) ?? .max, topic: question.topic, partition: question.partition,
+                completion: $0)
+        }.get()
+        _ = try term(for: question, context)
+        return found
+    }
+
+    /// Returns the term in which this node leads the partition. Throws unless the client expects that term.
+    private static func term<Value>(for question: Question<Value>, _ context: KafkaContext) throws -> UInt64 {
+        let found: Leadership? = context.services.broker.leadership(
+            topic: question.topic, partition: question.partition)
+        guard let term: UInt64 = found?.term else { throw RequestError.notLeader(leader: nil) }
+        if let failure: KafkaFailure = KafkaFailure(leaderEpoch: question.leaderEpoch, term: term) { throw failure }
+        return term
+    }
+
+    /// Answers the questions that the caller may ask, and returns the results in their order.
+    /// - Parameter answer: throws `RequestError` or ``KafkaFailure``.
+    private static func ask<Value: Sendable, Answer: Sendable>(
+        _ questions: [Question<Value>], atOnce width: Int, _ context: KafkaContext,
+        _ answer: @escaping @Sendable (Question<Value>) async throws -> Answer
+    ) async -> ArraySlice<Result<Answer, KafkaFailure>> {
+        let deadline: ContinuousClock.Instant = .now + timeMax
+        let late: KafkaFailure = KafkaFailure(.notLeaderOrFollower, "the node did not answer in time; try again")
+        let results: [Result<Answer, KafkaFailure>] = await withTaskGroup(
+            of: (Int, Result<Answer, KafkaFailure>).self
+        ) { group in
+            var results: [Result<Answer, KafkaFailure>] = Array(repeating: .failure(late), count: questions.count)
+            for (place, question) in questions.enumerated() {
+                if place >= width, let (done, result) = await group.next() { results[done] = result }
+                guard ContinuousClock.now < deadline, !context.end.isReached else { break }
+                group.addTask { (place, await ask(question, context, answer)) }
+            }
+            for await (done, result) in group { results[done] = result }
+            return results
+        }
+        return results[...]
+    }
+
+    private static func ask<Value: Sendable, Answer: Sendable>(
+        _ question: Question<Value>, _ context: KafkaContext, _ answer: (Question<Value>) async throws -> Answer
+    ) async -> Result<Answer, KafkaFailure> {
+        func refusal() -> KafkaFailure? {
+            context.check(
+                .describeTopics([question.topic]), denied: .topicAuthorizationFailed, unavailable: .notLeaderOrFollower)
+        }
+        if let failure: KafkaFailure = refusal() { return .failure(failure) }
+        do {
+            let found: Answer = try await answer(question)
+            // A permission may have been revoked meanwhile.
+            await context.confirm()
+            return refusal().map { .failure($0) } ?? .success(found)
+        } catch let error as RequestError {
+            context.note(error)
+            return .failure(KafkaFailure(reading: error, knowsStorageError: true))
+        } catch {
+            return .failure(error as? KafkaFailure ?? KafkaFailure(.unknownServerError, "\(error)"))
+        }
+    }
+}
