@@ -198,6 +198,9 @@ let package = Package(
             name: "StrataClient", dependencies: ["StrataProtocol", "Records", "UserInput"] + grpc + nio + tls,
             path: "Sources/Client", swiftSettings: settings),
         .target(
+            name: "KafkaProtocol", dependencies: [.product(name: "NIOCore", package: "swift-nio")],
+            swiftSettings: settings),
+        .target(
             name: "LabKit", dependencies: ["Base", "BuildInfo", "Telemetry", "UserInput", histogram],
             path: "Sources/LabKit", swiftSettings: settings),
         .target(name: "UserInput", swiftSettings: settings),
@@ -240,6 +243,12 @@ let package = Package(
                 "UserInput", lifecycle, logging,
             ] + grpc + nio + http2),
         part(
+            "KafkaFrontEnd", in: "Server/Kafka",
+            [
+                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
+                "KafkaProtocol", "Records", "ServerConfig", logging,
+            ] + nio),
+        part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
                 "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode",
@@ -263,8 +272,9 @@ let package = Package(
             "ServerProgram", in: "Server/Program",
             [
                 "Cluster", "CommandOptions", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd",
-                "IOBackend", "PeerNetworking", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerRuntime",
-                "StrataNode", "UserInput", "WebConsole", arguments, configuration, lifecycle, logging, signals,
+                "IOBackend", "KafkaFrontEnd", "PeerNetworking", "RESPFrontEnd", "ServerCommands", "ServerConfig",
+                "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments, configuration, lifecycle, logging,
+                signals,
             ] + nio),
         .executableTarget(
             name: "Server", dependencies: ["ServerProgram"], path: "Sources/Server/Main", swiftSettings: settings),
@@ -272,8 +282,8 @@ let package = Package(
         part(
             "LoadCore", in: "LoadGen/Core",
             [
-                "Base", "IOBackend", "LabKit", "Memory", "Records", "Storage", "StrataClient", "StrataProtocol",
-                "UserInput", arguments, embeddedNIO,
+                "Base", "IOBackend", "KafkaProtocol", "LabKit", "Memory", "Records", "Storage", "StrataClient",
+                "StrataProtocol", "UserInput", arguments, embeddedNIO,
             ] + grpc + nio + http2 + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",
@@ -386,20 +396,21 @@ let package = Package(
             "ServerTests",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "FaultyIO", "FileIO",
-                "FrontEndKit", "GRPCFrontEnd", "GroupService", "HTTPFrontEnd", "KeyValue", "PeerNetworking", "PosixIO",
-                "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerCommands", "ServerConfig", "ServerProgram",
-                "ServerRuntime", "SimulatedIO", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry",
-                "TestSupport", "UserInput", "WebConsole", arguments, configuration, embeddedNIO, http1, hummingbird,
-                lifecycle, logging, tracing,
+                "FrontEndKit", "GRPCFrontEnd", "GroupService", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol",
+                "KeyValue", "PeerNetworking", "PosixIO", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
+                "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO", "Storage",
+                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole",
+                arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
+        tests("KafkaProtocolTests", ["Base", "KafkaProtocol"] + nio),
         tests("LabKitTests", ["Base", "LabKit", "Telemetry", "UserInput", histogram], exclude: ["Fixtures"]),
         tests(
             "LoadGenTests",
             [
-                "Base", "CommandOptions", "IOBackend", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
-                "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab", "StrataProtocol",
-                "TestSupport", "UserInput", arguments,
+                "Base", "CommandOptions", "IOBackend", "KafkaProtocol", "LabCluster", "LabComparison", "LabKit",
+                "LabScenarios", "LoadCore", "LoadGenCommands", "Memory", "Records", "Storage", "StorageLab",
+                "StrataProtocol", "TestSupport", "UserInput", arguments,
             ] + grpc),
         tests(
             "InterfaceTests",
@@ -444,9 +455,9 @@ if Context.environment["FUZZER"] != nil {
             name: "ParserFuzz",
             dependencies: [
                 "AccessControl", "Base", "Broker", "CEngine", "Cluster", "FileIO", "FrontEndKit", "GRPCFrontEnd",
-                "HTTPFrontEnd", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft", "Records",
-                "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol", "TestSupport",
-                embeddedNIO, logging,
+                "HTTPFrontEnd", "KafkaProtocol", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft",
+                "Records", "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol",
+                "TestSupport", embeddedNIO, logging,
             ] + grpc + nio + http2, path: "Tests/Fuzz", swiftSettings: settings))
 }
 
