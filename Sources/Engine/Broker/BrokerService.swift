@@ -187,6 +187,8 @@ public struct ClusterDescription: Hashable, Sendable {
     public var controller: MemberAddress?
     /// The topics, sorted by name.
     public var topics: [TopicDescription]
+    /// The names of the members that this node did not hear at its last check, which is up to a second ago.
+    package var away: [String] = []
     /// Creates a description of a cluster.
     public init(clusterID: String, members: [MemberAddress], controller: MemberAddress?, topics: [TopicDescription]) {
         self.clusterID = clusterID

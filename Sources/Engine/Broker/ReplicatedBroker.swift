@@ -290,9 +290,13 @@ public final class ReplicatedBroker: BrokerService {
                 settings: record.settingsInForce,
                 partitions: (0..<record.partitionCount).map { describe($0, of: record, isConfirmed) })
         }
-        return ClusterDescription(
-            clusterID: clusterID, members: members.current.members.map(\.member.memberAddress),
-            controller: leader(of: .controller), topics: topics)
+        let all: [Member] = members.current.members.map(\.member)
+        let silent: [NodeID] = inbox.counters.missingReplicas.withLock { $0.silent }
+        var cluster: ClusterDescription = ClusterDescription(
+            clusterID: clusterID, members: all.map(\.memberAddress), controller: leader(of: .controller), topics: topics
+        )
+        cluster.away = all.filter { silent.contains($0.id) }.map(\.name)
+        return cluster
     }
 
     private func describe(

@@ -7,7 +7,7 @@ package struct MissingReplicas: Sendable {
     /// Of the partitions that this node leads.
     var behind: [GroupID: [NodeID]] = [:]
     /// Only a leader knows its followers' positions. For other partitions, silence is the only evidence.
-    var silent: [NodeID] = []
+    package var silent: [NodeID] = []
 
     package func contains(_ node: NodeID, of group: GroupID) -> Bool {
         silent.contains(node) || behind[group]?.contains(node) == true
