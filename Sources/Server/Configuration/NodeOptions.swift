@@ -37,6 +37,7 @@ package struct NodeOptions: ParsableArguments {
     @Option(help: Setting.rack.flagHelp)
     package var rack: String?
 
+    @OptionGroup var kafka: KafkaOptions
     @OptionGroup package var listeners: ListenerOptions
     @OptionGroup package var access: AccessOptions
 
@@ -133,7 +134,7 @@ package struct NodeOptions: ParsableArguments {
             (.featureLevel, featureLevel), (.fault, fault), (.data, data), (.logLevel, logLevel),
             (.logFormat, logFormat), (.traceFile, traceFile), (.traceSampling, traceSampling),
         ]
-        for (setting, text) in given + listeners.given + access.given {
+        for (setting, text) in given + kafka.given + listeners.given + access.given {
             guard let text else { continue }
             do throws(InputError) {
                 values.set(setting, try setting.parse(text))

@@ -34,6 +34,7 @@ package struct ServerConfiguration: Sendable {
     package var allowsInsecureListen = false
     package var connectionLimits = ConnectionLimits()
     package var access = AccessSettings()
+    package var kafka: KafkaSettings = KafkaSettings()
     package var runtimeOptions = RuntimeOptions()
     /// The compression of new files of the lsm engine.
     package var compression = BlockCompression.none
@@ -121,6 +122,7 @@ package struct ServerConfiguration: Sendable {
         if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
         consoleReports = try text(.consoleReports)
         access = try AccessSettings(text, tls: tls?.mode, data: data)
+        kafka = try KafkaSettings(text)
         traceFile = try text(.traceFile)
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
         try readReplication(text)

@@ -66,7 +66,7 @@ package struct Setting: Hashable, Sendable {
         "id", kind: .name, standard: "stored, or made up", help: "The node's name, which is stored in its data folder.")
     package static let address = Setting(
         "address", kind: .address, standard: "127.0.0.1:9092",
-        help: "Where gRPC listens, for clients and peers: host:port, or :port for loopback.")
+        help: "Where gRPC and Kafka's protocol listen, for clients and peers: host:port, or :port for loopback.")
     static let advertise = Setting(
         "advertise", kind: .advertised, standard: "the address",
         help:
@@ -167,7 +167,7 @@ package struct Setting: Hashable, Sendable {
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,
-        ] + ofListeners + ofAccess
+        ] + ofKafka + ofListeners + ofAccess
 }
 
 extension Setting.Kind {

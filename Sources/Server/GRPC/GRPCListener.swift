@@ -21,11 +21,15 @@ package struct GRPCListener: Service {
     private let diagnostics: Diagnostics
     private let logger: Logger
     private let access: AccessInterceptor
+    private let other: (any SharedPortProtocol)?
 
-    /// - Parameter layer: serves `KeyValue`, which is not among the `services`.
+    /// - Parameters:
+    ///   - layer: serves `KeyValue`, which is not among the `services`.
+    ///   - other: the protocol that shares the port, if any.
     package init(
         address: ListenAddress, services: [any RegistrableRPCService], layer: RequestLayer, operations: GRPCOperations,
-        connections: ConnectionMetrics, diagnostics: Diagnostics, logger: Logger, access: AccessInterceptor
+        connections: ConnectionMetrics, diagnostics: Diagnostics, logger: Logger, access: AccessInterceptor,
+        other: (any SharedPortProtocol)? = nil
     ) {
         self.address = address
         self.services = services
@@ -35,6 +39,7 @@ package struct GRPCListener: Service {
         self.diagnostics = diagnostics
         self.logger = logger
         self.access = access
+        self.other = other
     }
 
     /// Binds the address. The services answer once the server is served.
@@ -43,7 +48,7 @@ package struct GRPCListener: Service {
             layer: layer, authenticator: access.authenticator, operations: operations.keys, tracer: operations.tracer)
         let transport = try await GRPCTransport(
             address: address, keys: keys, diagnostics: diagnostics, metrics: connections,
-            gate: access.authenticator.connections)
+            gate: access.authenticator.connections, other: other)
         let interceptors = operations.interceptors + access.pipeline
         return (transport, GRPCServer(transport: transport, services: services, interceptorPipeline: interceptors))
     }

@@ -5,6 +5,7 @@ import FileIO
 import FrontEndKit
 import GRPCFrontEnd
 import HTTPFrontEnd
+import KafkaFrontEnd
 import Logging
 import NIOPosix
 import PeerNetworking
@@ -136,6 +137,19 @@ struct NodeStack {
             ],
             layer: layer, operations: operations, connections: requests.grpc, diagnostics: inbox.diagnostics,
             logger: logger,
-            access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { gate.topicName($0) }))
+            access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { gate.topicName($0) }),
+            other: kafka(configuration.kafka, gate, inbox, requests, authenticator, logger))
+    }
+
+    /// Kafka's protocol, which shares the gRPC listener; nil if it is turned off.
+    private static func kafka(
+        _ settings: KafkaSettings, _ gate: ServiceGate, _ inbox: HostInbox, _ requests: RequestMetrics,
+        _ authenticator: Authenticator, _ logger: Logger
+    ) -> KafkaServer? {
+        guard settings.isEnabled else { return nil }
+        let services: KafkaServices = KafkaServices(
+            nodeName: gate.directory.member.name, members: { gate.directory.view.members.map(\.memberAddress) },
+            broker: gate, groups: gate, topics: gate, inbox: inbox, settings: settings, metrics: requests)
+        return KafkaServer(services: services, authenticator: authenticator, logger: logger)
     }
 }

@@ -36,7 +36,7 @@ import Testing
         metrics.operation("Status", of: .http).record(since: 0, .ok, now: 500_000_000)
         let wanted: [UInt64] = (110..<160).reversed()
         #expect(metrics.slow.newestFirst.map(\.milliseconds) == wanted)
-        #expect(metrics.totals.map(\.counts.last) == [0, 0, 61])
+        #expect(metrics.totals.map(\.counts.last) == [0, 0, 61, 0])
     }
 
     @Test func keysAreListedInPagesWithoutTheStoresOwn() throws {

@@ -56,7 +56,9 @@ import Testing
             Case(user: "ada", ask: .closeForeignSession, verdict: .sessionOver),
         ]
 
-    @Test(arguments: FrontEnd.allCases) func everyFrontEndGivesTheSameVerdicts(frontEnd: FrontEnd) async throws {
+    /// Kafka's protocol has no keys.
+    @Test(arguments: FrontEnd.allCases.filter { $0 != .kafka })
+    func everyFrontEndGivesTheSameVerdicts(frontEnd: FrontEnd) async throws {
         let (users, store) = (try await FakeUsers(), FakeStore())
         try users.apply(.addUser(name: "bob", password: try await users.hasher.hash(Array("secret".utf8)), roles: []))
         store.set("b", [48])
@@ -65,6 +67,7 @@ import Testing
             case .resp: try await overRESP(store, users.authenticator())
             case .grpc: try await overGRPC(store, users.authenticator())
             case .http: try await overHTTP(store, users.authenticator())
+            case .kafka: [Verdict]()
             }
         #expect(verdicts.count == Self.cases.count)
         for (expected, verdict) in zip(Self.cases, verdicts) { #expect(verdict == expected.verdict, "\(expected)") }

@@ -1,7 +1,7 @@
 // The console's behaviour: it reads the node's API into `state` and draws one view from it. Names and values come from
 // clients, so they enter the page as text nodes only, never as markup. Credentials are kept in memory only.
 const $ = selector => document.querySelector(selector);
-const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP'};
+const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP', kafka: 'Kafka'};
 const SAMPLES_MAX = 120, CHANGES_MAX = 50, ROWS_MAX = 200, SILENCE_MS_MAX = 6000, CALL_MS_MAX = 15000;
 const emptyState = () =>
   ({samples: [], totals: new Map(), changes: [], keyChanges: [], lists: {}, problems: {}, prefix: '', pages: []});

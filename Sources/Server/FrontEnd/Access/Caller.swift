@@ -154,6 +154,14 @@ package final class Caller: Sendable {
         throw refuse(refusal, "request", "")
     }
 
+    /// Counts a request unless a rate is reached. For a protocol that delays such a request instead of refusing it.
+    package func admitIfRoom(bytes: Int, isUrgent: Bool) -> Bool {
+        authenticator.limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent) == nil
+    }
+
+    /// How long the caller must pause until the rates have room; 0 if they have.
+    package func pauseNanoseconds() -> UInt64 { authenticator.limits.timeUntilRoom(host: origin.host, user: user) }
+
     /// Counts more bytes of an admitted request, or those of its answer. Later requests pay for them.
     package func count(bytes: Int) {
         guard authenticator.limits.countsBytes else { return }

@@ -5,6 +5,8 @@ package import ServerConfig
 /// Where a request comes from.
 package struct RequestOrigin: Sendable {
     package var listener: Advertised.Listener
+    /// Set for a protocol that shares its listener with another.
+    package var frontEnd: FrontEnd?
     /// The client's IP address; for IPv6 its /64 network.
     package var host: String
     /// The full IP address with the port.

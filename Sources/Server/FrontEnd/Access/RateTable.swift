@@ -31,6 +31,11 @@ package struct RateTable {
     /// A bucket that is not full takes any amount, so that a request larger than the bucket can pass too.
     func isFull(_ name: String, now: UInt64) -> Bool { level(of: name, now: now) >= burstNanoseconds }
 
+    /// Nanoseconds until the bucket is no longer full.
+    func timeUntilRoom(_ name: String, now: UInt64) -> UInt64 {
+        max(level(of: name, now: now) + 1, burstNanoseconds) - burstNanoseconds
+    }
+
     /// Adds units to a bucket. A negative amount takes them back.
     package mutating func add(_ amount: Int, to name: String, now: UInt64) {
         guard nanosecondsPerUnit > 0, amount != 0 else { return }

@@ -22,6 +22,10 @@ package final class RequestLimits: Sendable {
             return bytes.isFull(name, now: now) ? "bytes" : nil
         }
 
+        func timeUntilRoom(_ name: String?, now: UInt64) -> UInt64 {
+            name.map { max(requests.timeUntilRoom($0, now: now), bytes.timeUntilRoom($0, now: now)) } ?? 0
+        }
+
         mutating func add(requests count: Int, bytes byteCount: Int, to name: String?, now: UInt64) {
             guard let name else { return }
             requests.add(count, to: name, now: now)
@@ -74,6 +78,17 @@ package final class RequestLimits: Sendable {
         }
         return limit.map {
             AccessRefusal(.limited, "the rate of --limit-\($0) is reached; nothing was stored; slow down and try again")
+        }
+    }
+
+    /// Nanoseconds until every bucket of this client has room.
+    func timeUntilRoom(host: String, user: String?) -> UInt64 {
+        guard hasRates else { return 0 }
+        let now: UInt64 = now()
+        return state.withLock {
+            max(
+                $0.client.timeUntilRoom(host, now: now), $0.user.timeUntilRoom(user, now: now),
+                $0.node.timeUntilRoom("", now: now))
         }
     }
 

@@ -43,7 +43,7 @@ package struct AuditEvent: Sendable {
         detail: String = ""
     ) {
         address = origin?.address ?? ""
-        listener = origin?.listener.rawValue ?? ""
+        listener = origin?.frontEnd?.rawValue ?? origin?.listener.rawValue ?? ""
         self.user = Self.cut(user ?? "")
         self.action = action
         self.resource = Self.cut(resource)

@@ -7,7 +7,7 @@ package final class ConnectionMeter: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias OutboundIn = IOData
 
-    private let metrics: ConnectionMetrics
+    private var metrics: ConnectionMetrics
 
     private init(_ metrics: ConnectionMetrics) {
         self.metrics = metrics
@@ -16,6 +16,14 @@ package final class ConnectionMeter: ChannelDuplexHandler {
     /// Adds a meter at the head of a connection's pipeline. Call it on the connection's event loop.
     package static func install(on channel: any Channel, _ metrics: ConnectionMetrics) throws {
         try channel.pipeline.syncOperations.addHandler(ConnectionMeter(metrics), position: .first)
+    }
+
+    /// Counts a connection for another front end from now on, because its first byte has shown its protocol.
+    package static func move(on channel: any Channel, to metrics: ConnectionMetrics) throws {
+        let meter: ConnectionMeter = try channel.pipeline.syncOperations.handler(type: ConnectionMeter.self)
+        meter.metrics.closed.increment()
+        meter.metrics = metrics
+        metrics.opened.increment()
     }
 
     package func handlerAdded(context: ChannelHandlerContext) { metrics.opened.increment() }

@@ -18,7 +18,10 @@ package final class SharedBudget: Sendable {
     private let totalMax: Int
     private let shares = Mutex(Shares())
 
-    init(totalMax: Int) { self.totalMax = totalMax }
+    package init(totalMax: Int) { self.totalMax = totalMax }
+
+    /// What no connection holds.
+    package var available: Int { max(totalMax - shares.withLock { $0.total }, 0) }
 
     /// Adds to a connection's share.
     /// - Returns: the connection that the caller must close, if any. Its share is released already.

@@ -9,7 +9,7 @@ package import Telemetry
 
 /// A protocol that clients speak.
 package enum FrontEnd: String, CaseIterable, Sendable {
-    case grpc, http, resp
+    case grpc, http, resp, kafka
 }
 
 /// How a request ended.
@@ -206,6 +206,7 @@ package final class RequestMetrics: Sendable {
     package let grpc = ConnectionMetrics()
     package let http = ConnectionMetrics()
     package let resp = ConnectionMetrics()
+    package let kafka: ConnectionMetrics = ConnectionMetrics()
     package let slow = SlowOperations()
     private let failures: FailedRequests
     /// Nil if tracing is off.
@@ -238,7 +239,7 @@ package final class RequestMetrics: Sendable {
     /// The totals of each front end. Request counts exclude monitoring; bytes and connections include it.
     package var totals: [FrontEndTotals] {
         let all = operations.withLock { $0 }
-        return [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp)].map { frontEnd, sockets in
+        return [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp), (.kafka, kafka)].map { frontEnd, sockets in
             var counts = [UInt64](repeating: 0, count: Histogram.bounds.count + 1)
             var unserved: UInt64 = 0
             for operation in all where operation.frontEnd == frontEnd && !operation.isMonitoring {
@@ -271,7 +272,7 @@ package final class RequestMetrics: Sendable {
                 "strata_request_bytes_total", .counter, "Bytes of keys, values and records in requests and answers.")
             for operation in used { operation.writeBytes("strata_request_bytes_total", to: &text) }
         }
-        let frontEnds = [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp)]
+        let frontEnds = [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp), (.kafka, kafka)]
         func write(
             _ name: String, _ kind: PrometheusText.Kind, _ help: String, _ value: (ConnectionMetrics) -> UInt64
         ) {

@@ -31,6 +31,17 @@ package struct ServiceRequests: Sendable {
         try caller.admit()
     }
 
+    /// Returns why an operation is not permitted; nil if it is. For a request with many operations, whose front end has
+    /// confirmed the caller and applied the rates.
+    package func refusal(_ operation: ServiceOperation, _ caller: Caller) -> AccessRefusal? {
+        do throws(AccessRefusal) {
+            try caller.require(operation, topicName: topicName)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
     /// Throws unless the operation's only answer may be sent.
     package func release(answerOf operation: ServiceOperation, to caller: Caller) async throws {
         guard operation.effect == .reads, caller.isUser else { return }

@@ -2,7 +2,8 @@
 //
 //   socket - the gate's handlers - ConnectionMeter - WriteCoalescer - NIOHTTP2Handler - GRPCConnection
 //
-// ``FirstByte`` stands in the place of the last three until the client has sent something.
+// ``FirstByte`` stands in the place of the last three until the client has sent something. That byte may give
+// the connection to another protocol.
 import Cluster
 import FrontEndKit
 import GRPCCore
@@ -33,10 +34,11 @@ final class GRPCTransport: ServerTransport {
     ///   - diagnostics: told when connections can't be accepted.
     ///   - metrics: counts the connections and their bytes.
     ///   - gate: limits the connections, and gives them TLS.
+    ///   - other: the protocol that shares the port, if any.
     /// - Throws: `CommandError` with a sentence that names the address.
     init(
         address: ListenAddress, keys: KeyMethods, diagnostics: Diagnostics, metrics: ConnectionMetrics,
-        gate: ConnectionGate
+        gate: ConnectionGate, other: (any SharedPortProtocol)?
     ) async throws {
         let (open, calls) = (OpenConnections(), AsyncStream<ServiceCall>.makeStream())
         let bootstrap = ServerBootstrap(group: GRPCServerSettings.executor.group)
@@ -48,7 +50,10 @@ final class GRPCTransport: ServerTransport {
                 channel.eventLoop.makeCompletedFuture {
                     try ConnectionMeter.install(on: channel, metrics)
                     let accepted = try gate.accept(channel, on: .grpc)
-                    let firstByte = FirstByte { _, pipeline in
+                    let firstByte = FirstByte { byte, pipeline in
+                        if let other, other.claims(firstByte: byte) {
+                            return try other.serve(accepted, on: channel, executor: GRPCServerSettings.executor)
+                        }
                         let connection = GRPCConnection(accepted, gate: gate, keys: keys, on: channel.eventLoop) {
                             calls.continuation.yield($0)
                         }

@@ -4,6 +4,7 @@ import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
+import ServerConfig
 
 /// The requests for settings.
 enum ConfigHandlers {

@@ -5,6 +5,7 @@ import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
+import ServerConfig
 
 /// The requests that create, grow, trim and delete topics.
 enum TopicHandlers {

@@ -33,7 +33,8 @@ enum CommitHandlers {
     ) -> [Entry] {
         let general: KafkaFailure? = calls.refusal(of: operation(.init(group: group, topics: [])))
         return topics.enumerated().flatMap { (place, topic) -> [Entry] in
-            let own: ServiceOperation = operation(.init(group: group, topics: [(topic.name, 0)]))
+            let named: [(name: String, id: UInt64)] = [(topic.name, 0)]
+            let own: ServiceOperation = operation(ServiceOperation.Offsets(group: group, topics: named))
             let refusal: KafkaFailure? = general ?? calls.refusal(of: own, .topicsOfGroups)
             return topic.partitions.map { Entry(place: place, topic: topic.name, index: $0, code: refusal?.code) }
         }

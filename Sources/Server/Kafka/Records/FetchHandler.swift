@@ -52,6 +52,7 @@ struct FetchHandler {
         if missing > 0, request.maxWaitMs > 0, mayWait(after: fetched) {
             fetched.dropParts()
             await wait(forBytes: missing, after: fetched)
+            context.restartClock()
             fetched = await read()
         }
         // A permission may have been revoked meanwhile.
@@ -87,6 +88,7 @@ struct FetchHandler {
             wait = fetched.wait(forBytes: bytes) { done(.success(())) }
         }
         wait?.cancel()
+        context.restartClock()
     }
 
     private func batches(of part: FetchedPartitions.Part, leaderEpoch: Int32) -> Result<FetchedBatches, KafkaFailure> {

@@ -1,0 +1,13 @@
+// A second protocol on the gRPC port. The first byte that a client sends, inside TLS if there is any, says whose the
+// connection is.
+package import NIOCore
+
+/// A front end without a listener of its own.
+package protocol SharedPortProtocol: Sendable {
+    /// Whether a connection that begins with this byte is of this protocol. HTTP/2 begins with `P`.
+    func claims(firstByte: UInt8) -> Bool
+
+    /// Appends the protocol's handlers, on the connection's event loop. They must end at a ``ConnectionDrain``.
+    /// - Parameter executor: runs tasks on the listener's event loops.
+    func serve(_ connection: AcceptedConnection, on channel: any Channel, executor: EventLoopExecutor) throws
+}

@@ -1,0 +1,51 @@
+// A description of the cluster in Kafka's terms: brokers by id, leader epochs and in-sync replicas.
+import Broker
+import Cluster
+import KafkaProtocol
+
+struct ClusterView {
+    let cluster: ClusterDescription
+    let brokers: KafkaBrokers
+    /// The brokers that a client may ask. Like Kafka, it leaves out those that are down: tools ask every one of them.
+    let present: [KafkaBrokers.Broker]
+    /// Any node passes changes on to the controller, so this one stands in while there is none.
+    let controllerID: Int32
+    private let places: [String: Int]
+
+    init(_ cluster: ClusterDescription, _ context: KafkaContext) {
+        let brokers: KafkaBrokers = context.brokers(cluster.members)
+        // A member that leads has come back since the last check.
+        let down: [String] = cluster.away.filter { name in
+            !cluster.topics.contains { $0.partitions.contains { $0.leader?.name == name && !$0.isLeaderLost } }
+        }
+        let present: [KafkaBrokers.Broker] = brokers.all.filter { !down.contains($0.name) }
+        self.cluster = cluster
+        self.brokers = brokers
+        self.present = present
+        let controller: KafkaBrokers.Broker? = present.first { $0.name == cluster.controller?.name }
+        controllerID = (controller ?? brokers[context.services.nodeName])?.id ?? -1
+        let listed: [(String, Int)] = cluster.topics.enumerated().compactMap { $1.isInternal ? nil : ($1.name, $0) }
+        places = Dictionary(listed) { first, _ in first }
+    }
+
+    /// Nil for the consumer groups' topic, which holds no records.
+    func topic(named name: String) -> TopicDescription? { places[name].map { cluster.topics[$0] } }
+
+    func id(of topic: TopicDescription) -> KafkaUUID { KafkaUUID(topic: topic.id, cluster: cluster.clusterID) }
+
+    func entry(_ partition: PartitionDescription) -> MetadataResponse.Partition {
+        var entry: MetadataResponse.Partition = MetadataResponse.Partition()
+        entry.index = Int32(clamping: partition.partition)
+        entry.replicas = partition.replicas.compactMap { brokers[$0]?.id }
+        entry.inSyncReplicas = partition.inSync.compactMap { brokers[$0]?.id }
+        entry.offlineReplicas = entry.replicas.filter { id in !present.contains { $0.id == id } }
+        if !partition.isLeaderLost, partition.term > 0,
+            let leader: KafkaBrokers.Broker = present.first(where: { $0.name == partition.leader?.name })
+        {
+            (entry.leaderID, entry.leaderEpoch) = (leader.id, Int32(clamping: partition.term))
+        } else {
+            entry.errorCode = .leaderNotAvailable
+        }
+        return entry
+    }
+}

@@ -1,0 +1,198 @@
+// Metadata and DescribeCluster: the brokers, and who leads each partition. A leader is named only together with its
+// term, and never on a guess: clients keep a leader until they see a higher epoch.
+import AccessControl
+import Broker
+import Cluster
+import FrontEndKit
+import KafkaProtocol
+import ServerConfig
+
+extension KafkaAPI {
+    static let cluster: [KafkaAPI] = [KafkaAPI(MetadataHandler.answer), KafkaAPI(MetadataHandler.describeCluster)]
+}
+
+struct MetadataHandler {
+    private let request: MetadataRequest
+    private let context: KafkaContext
+
+    static func answer(_ request: MetadataRequest, _ context: KafkaContext) async -> MetadataResponse {
+        await MetadataHandler(request: request, context: context).answer()
+    }
+
+    static func describeCluster(_ request: DescribeClusterRequest, _ context: KafkaContext) async
+        -> DescribeClusterResponse
+    {
+        var response: DescribeClusterResponse = DescribeClusterResponse()
+        guard request.endpointType == DescribeClusterRequest.brokerEndpoints else {
+            response.errorCode = request.endpointType == 2 ? .mismatchedEndpointType : .unsupportedEndpointType
+            response.errorMessage = "every node is a broker; give it as a bootstrap server, not as a controller"
+            return response
+        }
+        let view: ClusterView = ClusterView(context.services.broker.describe(), context)
+        (response.clusterID, response.controllerID) = (view.cluster.clusterID, view.controllerID)
+        response.brokers = view.present.map { broker in
+            var entry: DescribeClusterResponse.Broker = DescribeClusterResponse.Broker()
+            (entry.brokerID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
+            return entry
+        }
+        if request.includeClusterAuthorizedOperations {
+            response.clusterAuthorizedOperations = context.authorizedOperations(on: .cluster)
+        }
+        return response
+    }
+
+    private func answer() async -> MetadataResponse {
+        guard let asked: [MetadataRequest.Topic] = request.topics, !asked.isEmpty || context.version > 0 else {
+            return await allTopics()
+        }
+        if asked.isEmpty { return response(ClusterView(context.services.broker.describe(), context), []) }
+        var refusals: [String: KafkaErrorCode] = [:]
+        var (seen, names, ids): (Set<String>, [String], [KafkaUUID]) = ([], [], [])
+        for topic in asked {
+            guard topic.id == .zero else {
+                ids.append(topic.id)
+                continue
+            }
+            let name: String = topic.name ?? ""
+            guard seen.insert(name).inserted else { continue }
+            names.append(name)
+            refusals[name] = refusal(of: name)
+        }
+        let allowed: [String] = names.filter { refusals[$0] == nil }
+        var (view, isCurrent): (ClusterView, Bool) = await describe(ids.isEmpty ? allowed : [])
+        let missing: [String] = allowed.filter { view.topic(named: $0) == nil }
+        if isCurrent, !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
+            refusals.merge(await create(missing)) { first, _ in first }
+            (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])
+        }
+        var topics: [MetadataResponse.Topic] = names.map { name in
+            if refusals[name] == nil, isCurrent, let topic: TopicDescription = view.topic(named: name) {
+                return entry(topic, view)
+            }
+            return entry(named: name, refusals[name] ?? (isCurrent ? .unknownTopicOrPartition : .leaderNotAvailable))
+        }
+        topics += entries(ids, view, isCurrent: isCurrent)
+        if !isCurrent, view.brokers.all.count > 1 {
+            // The client would go on asking this node, which may be cut off from the others.
+            context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: true)
+        }
+        return response(view, topics)
+    }
+
+    private func allTopics() async -> MetadataResponse {
+        let (view, isCurrent): (ClusterView, Bool) = await describe([])
+        // The response has no code for this, and a short list would tell the client that topics were deleted.
+        if !isCurrent { context.closeConnection(because: "this node's metadata may be outdated", sendingAnswer: false) }
+        let grants: Grants = context.caller.grants
+        let visible: [TopicDescription] = view.cluster.topics.filter {
+            !$0.isInternal && grants.allowsAnyAction(on: .topic($0.name))
+        }
+        return response(view, visible.map { entry($0, view) })
+    }
+
+    /// The refusal does not depend on whether the topic exists.
+    private func refusal(of name: String) -> KafkaErrorCode? {
+        if let failure: KafkaFailure = context.check(
+            .describeTopics([name]), denied: .topicAuthorizationFailed, unavailable: .leaderNotAvailable)
+        {
+            return failure.code
+        }
+        return BrokerLimits.check(topic: name, partitions: 1) == nil ? nil : .invalidTopic
+    }
+
+    /// Returns a view that is no older than the call, or else the one that this node has.
+    private func describe(_ names: [String]) async -> (ClusterView, isCurrent: Bool) {
+        let broker: any KafkaRecordService = context.services.broker
+        let result: Result<ClusterDescription, RequestError> = await context.services.pending.run(.read) {
+            broker.describe(topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
+        }
+        switch result {
+        case .success(let cluster): return (ClusterView(cluster, context), true)
+        case .failure(let error):
+            context.note(error)
+            return (ClusterView(broker.describe(), context), false)
+        }
+    }
+
+    /// Creates topics on their first use. Returns the codes of those that are not there afterwards.
+    private func create(_ names: [String]) async -> [String: KafkaErrorCode] {
+        await context.confirm()
+        var codes: [String: KafkaErrorCode] = [:]
+        var creationsLeft: Int = KafkaLimits.createdTopicsMax
+        for name in names {
+            let failure: KafkaFailure? = context.check(
+                .createTopic(name), denied: .topicAuthorizationFailed, unavailable: .leaderNotAvailable)
+            codes[name] = failure?.code ?? .leaderNotAvailable
+            guard failure == nil, creationsLeft > 0 else { continue }
+            creationsLeft -= 1
+            let topic: NewTopic = NewTopic(name: name, partitions: context.services.settings.defaultPartitions)
+            let result: Result<Void, RequestError> = await context.services.pending.run(.write) {
+                context.services.broker.createTopic(topic, ifNotExists: true, completion: $0)
+            }
+            guard case .failure(let error) = result else {
+                context.caller.record(.createTopic(name), .ok, detail: "on first use")
+                codes[name] = nil
+                continue
+            }
+            context.note(error)
+            context.caller.record(.createTopic(name), AuditEvent.Outcome(error), detail: "on first use")
+            switch error {
+            case .invalid(.invalidTopicName, _): codes[name] = .invalidTopic
+            case .invalid: codes[name] = .policyViolation
+            default: creationsLeft = 0
+            }
+        }
+        return codes
+    }
+
+    // MARK: The response
+
+    private func response(_ view: ClusterView, _ topics: [MetadataResponse.Topic]) -> MetadataResponse {
+        var response: MetadataResponse = MetadataResponse()
+        response.brokers = view.present.map { broker in
+            var entry: MetadataResponse.Broker = MetadataResponse.Broker()
+            (entry.nodeID, entry.host, entry.port) = (broker.id, broker.host, broker.port)
+            return entry
+        }
+        response.clusterID = view.cluster.clusterID.isEmpty ? nil : view.cluster.clusterID
+        response.controllerID = view.controllerID
+        response.topics = topics
+        if request.includeClusterAuthorizedOperations {
+            response.clusterAuthorizedOperations = context.authorizedOperations(on: .cluster)
+        }
+        return response
+    }
+
+    private func entry(named name: String?, _ code: KafkaErrorCode) -> MetadataResponse.Topic {
+        var entry: MetadataResponse.Topic = MetadataResponse.Topic()
+        (entry.name, entry.errorCode) = (name, code)
+        return entry
+    }
+
+    private func entry(_ topic: TopicDescription, _ view: ClusterView) -> MetadataResponse.Topic {
+        var entry: MetadataResponse.Topic = entry(named: topic.name, .none)
+        entry.id = view.id(of: topic)
+        entry.partitions = topic.partitions.map(view.entry)
+        if request.includeTopicAuthorizedOperations {
+            entry.authorizedOperations = context.authorizedOperations(on: .topic(topic.name))
+        }
+        return entry
+    }
+
+    /// A topic that the caller may not see is answered like one that does not exist.
+    private func entries(_ ids: [KafkaUUID], _ view: ClusterView, isCurrent: Bool) -> [MetadataResponse.Topic] {
+        if ids.isEmpty { return [] }
+        let grants: Grants = context.caller.grants
+        var visible: [KafkaUUID: TopicDescription] = [:]
+        for topic in view.cluster.topics where !topic.isInternal && grants.allowsAnyAction(on: .topic(topic.name)) {
+            visible[view.id(of: topic)] = topic
+        }
+        var seen: Set<KafkaUUID> = []
+        return ids.filter { seen.insert($0).inserted }.map { id in
+            if isCurrent, let topic: TopicDescription = visible[id] { return entry(topic, view) }
+            var unknown: MetadataResponse.Topic = entry(named: nil, isCurrent ? .unknownTopicID : .leaderNotAvailable)
+            unknown.id = id
+            return unknown
+        }
+    }
+}

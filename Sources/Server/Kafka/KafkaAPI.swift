@@ -1,0 +1,99 @@
+// The table of APIs. Each entry has one handler, and serves all versions that its messages describe. ApiVersions is
+// answered from this table, so the node advertises nothing else.
+import FrontEndKit
+import KafkaProtocol
+import NIOCore
+
+/// One API.
+struct KafkaAPI: Sendable {
+    static let all: [KafkaAPI] = (session + cluster + records + groups + administration).sorted {
+        $0.key.rawValue < $1.key.rawValue
+    }
+
+    let key: KafkaAPIKey
+    let versions: ClosedRange<Int16>
+    /// Whether a request may start while earlier ones of this kind are unanswered. Others run alone, as in Kafka.
+    let isPipelined: Bool
+    /// Reads what follows a request's header, and starts the handler.
+    let start: @Sendable (ByteBuffer, KafkaContext, KafkaAnswerSlot, EventLoopExecutor) throws -> Void
+
+    /// An API whose handler runs in a task, alone on its connection.
+    init<Request: KafkaRequest>(_ handler: @escaping @Sendable (Request, KafkaContext) async -> Request.Response) {
+        (key, versions, isPipelined) = (Request.key, Request.versions, false)
+        start = { rest, context, slot, executor in
+            let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
+            Task(executorPreference: executor) {
+                KafkaReply<Request>(context: context, slot: slot).send(await handler(request, context))
+            }
+        }
+    }
+
+    /// An API whose handler is called on the event loop in the order of arrival, and records its own metrics.
+    init<Request: KafkaRequest>(
+        pipelined handler: @escaping @Sendable (consuming Request, KafkaContext, KafkaReply<Request>) -> Void
+    ) {
+        (key, versions, isPipelined) = (Request.key, Request.versions, true)
+        start = { rest, context, slot, _ in
+            let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
+            handler(request, context, KafkaReply(context: context, slot: slot))
+        }
+    }
+
+    /// Whether a client may ask before it has signed in. No rate applies.
+    var isPublic: Bool { key == .apiVersions || key == .saslHandshake || key == .saslAuthenticate }
+
+    /// Whether the answer is this node's own view, which a node that is cut off from the others must give too.
+    var showsOwnView: Bool { key == .metadata || key == .describeCluster }
+
+    /// Whether an operator may need it while clients use up the node's rate.
+    var isUrgent: Bool {
+        switch key {
+        case .deleteTopics, .createPartitions, .deleteRecords, .alterConfigs, .incrementalAlterConfigs,
+            .describeCluster:
+            true
+        default: false
+        }
+    }
+
+    /// The label `api` in metrics: the name that the other front ends have for the operation, if they have it.
+    var metricsName: String {
+        switch key {
+        case .produce, .listOffsets, .offsetForLeaderEpoch, .findCoordinator, .joinGroup, .syncGroup, .heartbeat,
+            .leaveGroup:
+            key.name
+        case .fetch: "Consume"
+        case .metadata: "FetchMetadata"
+        case .initProducerID: "InitProducer"
+        case .offsetCommit: "CommitOffsets"
+        case .offsetFetch: "FetchOffsets"
+        case .apiVersions, .saslHandshake, .saslAuthenticate: "Other"
+        case .describeGroups, .listGroups, .deleteGroups, .offsetDelete, .createTopics, .deleteTopics, .deleteRecords,
+            .createPartitions, .describeConfigs, .alterConfigs, .incrementalAlterConfigs, .describeCluster:
+            "Admin"
+        }
+    }
+}
+
+/// Ends a request. Call one of its functions once, on any thread.
+struct KafkaReply<Request: KafkaRequest>: Sendable {
+    fileprivate let context: KafkaContext
+    fileprivate let slot: KafkaAnswerSlot
+
+    /// The response is encoded on the connection's event loop, because the caller may be the engine's thread.
+    func send(_ response: Request.Response) {
+        slot.fill { [context] in
+            var response: Request.Response = response
+            response.throttleTimeMs = context.throttleMilliseconds
+            let ending: KafkaContext.Ending? = context.ending
+            if let ending, !ending.sendsAnswer { return KafkaAnswer(closesBecause: ending.reason) }
+            let frame: ByteBuffer = try KafkaFrame.response(
+                response, to: Request.self, version: context.version, correlationID: context.correlationID)
+            return KafkaAnswer(frame: frame, closesBecause: ending?.reason)
+        }
+    }
+
+    /// For a client that expects no response.
+    func sendNothing() { slot.fill { KafkaAnswer() } }
+
+    func close(because reason: String) { slot.fill { KafkaAnswer(closesBecause: reason) } }
+}

@@ -1,0 +1,136 @@
+// What a handler knows of its request beside the message: who asks, the node's services, and when to stop waiting. The
+// connection has applied the rates before a handler runs. Permissions are the handler's to check, for each name.
+import AccessControl
+import Base
+import Cluster
+import FrontEndKit
+import KafkaProtocol
+import Synchronization
+
+/// An error as a response carries it.
+struct KafkaFailure: Error, Hashable {
+    let code: KafkaErrorCode
+    let message: String
+
+    init(_ code: KafkaErrorCode, _ message: String) {
+        self.code = code
+        let isShort: Bool = message.utf8.count <= KafkaLimits.messageBytesMax
+        self.message =
+            isShort ? message : String(decoding: message.utf8.prefix(KafkaLimits.messageBytesMax), as: UTF8.self)
+    }
+}
+
+/// One request. Any thread may use it.
+final class KafkaContext: Sendable {
+    /// Why the connection ends with this request.
+    struct Ending {
+        let reason: String
+        let sendsAnswer: Bool
+    }
+
+    private struct State {
+        /// Why the caller's permissions may be outdated.
+        var doubt: AccessRefusal?
+        var outcome: RequestOutcome = .ok
+        var begun: UInt64 = MonotonicClock.now()
+        var ending: Ending?
+    }
+
+    let session: KafkaSession
+    let caller: Caller
+    let version: Int16
+    let correlationID: Int32
+    let clientID: String
+    /// Reached when the client has stopped sending, or the node drains.
+    let end: StreamEnd = StreamEnd()
+    /// The pause that the rates asked for when the request began.
+    private let pauseNanoseconds: UInt64
+    private let state: Mutex<State>
+
+    init(_ header: KafkaRequestHeader, _ session: KafkaSession, _ admission: KafkaSession.Admission) {
+        self.session = session
+        (version, correlationID, clientID) = (header.version, header.correlationID, header.clientID)
+        (caller, pauseNanoseconds) = (admission.caller, admission.pauseNanoseconds)
+        state = Mutex(State(doubt: admission.doubt))
+    }
+
+    var services: KafkaServices { session.server.services }
+    var produceQueue: ProduceQueue { session.produceQueue }
+    var brokers: KafkaBrokers { brokers(services.members()) }
+    /// The most bytes of records that a Fetch may gather now.
+    var answerBytesMax: Int { session.server.fetchBytesMax }
+
+    func brokers(_ members: [MemberAddress]) -> KafkaBrokers { KafkaBrokers(members, reachedAt: session.localAddress) }
+
+    // MARK: Permissions
+
+    /// Returns why the caller may not do this now; nil if it may.
+    /// - Parameter unavailable: the code if this node can't tell, which must make the client try again.
+    func check(
+        _ operation: ServiceOperation, denied: KafkaErrorCode, unavailable: KafkaErrorCode = .requestTimedOut
+    ) -> KafkaFailure? {
+        if case .anyone = caller.identity { return nil }
+        guard let refusal: AccessRefusal = state.withLock({ $0.doubt }) ?? services.requests.refusal(operation, caller)
+        else { return nil }
+        let isPassing: Bool = refusal.reason == .unavailable || refusal.reason == .limited
+        note(isPassing ? RequestOutcome.unavailable : .rejected)
+        return KafkaFailure(isPassing ? unavailable : denied, refusal.sentence)
+    }
+
+    /// Brings the caller's permissions up to date after a wait. If that fails, later checks fail too.
+    func confirm() async {
+        let doubt: AccessRefusal? =
+            caller.isConfirmed
+            ? nil
+            : await withCheckedContinuation { continuation in
+                caller.whenConfirmed { continuation.resume(returning: $0) }
+            }
+        state.withLock { $0.doubt = doubt }
+    }
+
+    /// The operations of Kafka's access control that the caller's permissions amount to, one bit each.
+    func authorizedOperations(on resource: Resource) -> Int32 {
+        let (read, write, create, delete, alter): (Int32, Int32, Int32, Int32, Int32) = (8, 16, 32, 64, 128)
+        let (describe, describeConfigs, alterConfigs): (Int32, Int32, Int32) = (256, 1024, 2048)
+        let grants: Grants = caller.grants
+        func bits(_ action: Action, _ bits: Int32) -> Int32 { grants.allows(action, resource) ? bits : 0 }
+        let isVisible: Bool = grants.allowsAnyAction(on: resource)
+        switch resource {
+        case .topic:
+            let managing: Int32 = bits(.manage, create | delete | alter | alterConfigs)
+            return (isVisible ? describe | describeConfigs : 0) | bits(.read, read) | bits(.write, write) | managing
+        case .group: return (isVisible ? describe : 0) | bits(.read, read) | bits(.manage, delete)
+        case .cluster: return describe | bits(.read, describeConfigs) | bits(.manage, alter)
+        case .key, .users: return 0
+        }
+    }
+
+    // MARK: The end of the request
+
+    /// Counts the request under this error's outcome, unless it has failed before.
+    func note(_ error: RequestError) { note(RequestOutcome(error)) }
+
+    func note(_ outcome: RequestOutcome) { state.withLock { if $0.outcome == .ok { $0.outcome = outcome } } }
+
+    /// Leaves the time until now out of the metrics, because the client has asked to wait.
+    func restartClock() { state.withLock { $0.begun = MonotonicClock.now() } }
+
+    /// Closes the connection once the handler has returned.
+    func closeConnection(because reason: String, sendingAnswer: Bool) {
+        state.withLock { $0.ending = Ending(reason: reason, sendsAnswer: sendingAnswer) }
+    }
+
+    var ending: Ending? { state.withLock { $0.ending } }
+
+    /// How long the client should pause, so that its next request is within the rates.
+    var throttleMilliseconds: Int32 {
+        Int32(clamping: (max(pauseNanoseconds, caller.pauseNanoseconds()) + 999_999) / 1_000_000)
+    }
+
+    func record(in metrics: OperationMetrics) {
+        let (begun, outcome): (UInt64, RequestOutcome) = state.withLock { ($0.begun, $0.outcome) }
+        let now: UInt64 = MonotonicClock.now()
+        metrics.record(since: begun, outcome, now: now)
+        metrics.recordSpan(since: begun, outcome, now: now)
+    }
+}

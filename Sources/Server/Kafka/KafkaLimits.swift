@@ -1,0 +1,31 @@
+// The bounds of Kafka connections. Those that all listeners share are in `ConnectionLimits`.
+import NIOCore
+import ServerConfig
+
+enum KafkaLimits {
+    /// The largest request. The first byte of its length is 0, which tells it from gRPC and TLS.
+    static let requestBytesMax: Int = 16 * 1024 * 1024 - 1
+    /// The largest request before the client has signed in, where it must.
+    static let strangerRequestBytesMax: Int = 8 * 1024
+    /// Requests of one connection without an answer, and their bytes. Beyond either, the node stops reading.
+    static let pipelinedRequestsMax: Int = 1024
+    static let pipelinedBytesMax: Int = 32 * 1024 * 1024
+    /// Bytes of unfinished requests and unsent answers of all connections: at most a quarter of the memory limit.
+    static let nodeBytesMax: Int = max(
+        64 << 20, min(512 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
+    /// A connection that holds less is not counted against ``nodeBytesMax``, which saves a lock for each request.
+    static let uncountedBytesMax: Int = 16 * 1024
+    /// What a Fetch may return however little of ``nodeBytesMax`` is left.
+    static let fetchBytesMin: Int = 64 * 1024
+    /// Topics that one Metadata request creates. The client asks again for the others.
+    static let createdTopicsMax: Int = 16
+    /// The length of an error message.
+    static let messageBytesMax: Int = 2048
+    /// How long a connection may be silent. It is Kafka's default, which clients expect.
+    static let idleTimeMax: TimeAmount = .minutes(10)
+    /// How long a client may take to read the last answers, and then to close its side.
+    static let closingTimeMax: TimeAmount = .seconds(15)
+    static let lingerTimeMax: TimeAmount = .seconds(1)
+    /// The interval at which a connection looks at its time limits.
+    static let watchPeriod: TimeAmount = .seconds(10)
+}

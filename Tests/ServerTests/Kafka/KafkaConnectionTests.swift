@@ -1,0 +1,296 @@
+// One Kafka connection with handlers that the test ends: the order of answers, back-pressure, time limits and bad input.
+import Cluster
+import KafkaProtocol
+import Logging
+import NIOCore
+import NIOEmbedded
+import NIOPosix
+import PeerNetworking
+import ServerRuntime
+import SuiteTraits
+import Synchronization
+import Testing
+
+@testable import FrontEndKit
+@testable import KafkaFrontEnd
+@testable import ServerConfig
+
+/// A node that has not started, and whose produce requests wait for the test.
+private final class Stage: Sendable {
+    let started = Mutex<[(context: KafkaContext, reply: KafkaReply<ProduceRequest>)]>([])
+
+    var count: Int { started.withLock { $0.count } }
+
+    func reply(_ number: Int) -> KafkaReply<ProduceRequest> { started.withLock { $0[number].reply } }
+
+    func server(_ authenticator: Authenticator = .off, budgetBytes: Int = 1 << 30, apis: [KafkaAPI] = []) -> KafkaServer
+    {
+        let member = Member(name: "n1", incarnation: "a", address: "127.0.0.1:1")
+        let gate = ServiceGate(directory: PeerDirectory(member: member, expected: 1, formed: nil))
+        let services = KafkaServices(
+            nodeName: "n1", members: { [] }, broker: gate, groups: gate, topics: gate, inbox: nil,
+            settings: KafkaSettings(), metrics: RequestMetrics())
+        let produce = KafkaAPI(pipelined: { (_: consuming ProduceRequest, context, reply) in
+            self.started.withLock { $0.append((context, reply)) }
+        })
+        return KafkaServer(
+            services: services, authenticator: authenticator, logger: Logger(label: "test"),
+            apis: KafkaAPI.session + [produce] + apis, budgetBytes: budgetBytes)
+    }
+}
+
+/// Stands for the socket: counts reads, and can leave writes unfinished.
+private final class Socket: ChannelOutboundHandler {
+    typealias OutboundIn = IOData
+    var reads = 0
+    var unfinished: [EventLoopPromise<Void>?]?
+
+    func read(context: ChannelHandlerContext) { reads += 1 }
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        if unfinished == nil { context.write(data, promise: promise) } else { unfinished?.append(promise) }
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        for promise in unfinished ?? [] { promise?.fail(ChannelError.ioOnClosedChannel) }
+    }
+}
+
+private func attach(_ server: KafkaServer, to channel: any Channel) throws {
+    try ConnectionMeter.install(on: channel, ConnectionMetrics())
+    let accepted = try server.authenticator.connections.accept(channel, on: .grpc)
+    try server.serve(accepted, on: channel, executor: EventLoopExecutor(.singleton))
+}
+
+private func frame(_ request: some KafkaRequest, _ id: Int, version: Int16 = 3) throws -> ByteBuffer {
+    try KafkaFrame.request(request, version: version, correlationID: Int32(id), clientID: "test")
+}
+
+private struct Client {
+    let channel = EmbeddedChannel()
+    let socket = Socket()
+
+    init(_ server: KafkaServer) throws {
+        try channel.pipeline.syncOperations.addHandler(socket)
+        try attach(server, to: channel)
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+    }
+
+    func produce(_ ids: Range<Int>) throws {
+        var bytes = ByteBuffer()
+        for id in ids { bytes.writeImmutableBuffer(try frame(ProduceRequest(), id)) }
+        try channel.writeInbound(bytes)
+    }
+
+    /// The answers so far, each from its correlation id on.
+    func answers() throws -> [ByteBuffer] {
+        channel.embeddedEventLoop.run()
+        var (bytes, frames) = (ByteBuffer(), [ByteBuffer]())
+        while let part = try channel.readOutbound(as: ByteBuffer.self) { bytes.writeImmutableBuffer(part) }
+        while let frame = bytes.readLengthPrefixedSlice(as: Int32.self) { frames.append(frame) }
+        return frames
+    }
+
+    func answeredIDs() throws -> [Int32?] { try answers().map { $0.peekInteger() } }
+
+    /// Whether the connection lets the channel read.
+    var isReading: Bool {
+        let before = socket.reads
+        channel.read()
+        return socket.reads > before
+    }
+
+    func wait(seconds: Int) {
+        for _ in 0..<seconds { channel.embeddedEventLoop.advanceTime(by: .seconds(1)) }
+    }
+}
+
+@Suite(.shared) struct KafkaConnectionTests {
+    private let stage = Stage()
+
+    @Test func producesOverlapAndAreAnsweredInOrder() throws {
+        let client = try Client(stage.server())
+        try client.produce(0..<4)
+        #expect(stage.count == 4)
+        stage.reply(3).send(.init())
+        stage.reply(1).sendNothing()
+        #expect(try client.answeredIDs() == [])
+        stage.reply(0).send(.init())
+        #expect(try client.answeredIDs() == [0])
+        stage.reply(2).send(.init())
+        #expect(try client.answeredIDs() == [2, 3])
+    }
+
+    @Test func aRequestMayArriveByteByByte() throws {
+        let client = try Client(stage.server())
+        for byte in try frame(ProduceRequest(), 0).readableBytesView {
+            #expect(stage.count == 0)
+            try client.channel.writeInbound(ByteBuffer(integer: byte))
+        }
+        #expect(stage.count == 1)
+    }
+
+    @Test func aFullPipelineStopsTheReading() throws {
+        let client = try Client(stage.server())
+        try client.produce(0..<KafkaLimits.pipelinedRequestsMax + 1)
+        #expect(stage.count == KafkaLimits.pipelinedRequestsMax && !client.isReading)
+        stage.reply(0).send(.init())
+        #expect(try client.answeredIDs() == [0])
+        #expect(stage.count == KafkaLimits.pipelinedRequestsMax + 1 && client.isReading)
+    }
+
+    @Test func aClientThatNeverReadsGetsNoMoreAndIsClosed() throws {
+        let client = try Client(stage.server())
+        client.socket.unfinished = []
+        try client.produce(0..<1)
+        stage.reply(0).send(.init())
+        client.channel.isWritable = false
+        try client.produce(1..<2)
+        client.wait(seconds: 100)
+        #expect(stage.count == 1 && !client.isReading && client.channel.isActive)
+        client.wait(seconds: 40)
+        #expect(!client.channel.isActive)
+    }
+
+    @Test(arguments: [([UInt8]([0, 0, 1]), 110), ([], 590)])
+    func aCutRequestAndASilentClientHaveADeadline(bytes: [UInt8], seconds: Int) throws {
+        let client = try Client(stage.server())
+        try client.channel.writeInbound(ByteBuffer(bytes: bytes))
+        client.wait(seconds: seconds)
+        #expect(client.channel.isActive)
+        client.wait(seconds: 30)
+        #expect(!client.channel.isActive)
+    }
+
+    @Test(arguments: [
+        "80000000", "01000000", "00000000", "0000000a 7f00 0000 00000001 0000", "0000000a 0000 0063 00000001 0000",
+        "00000016 0000 0003 00000001 0000 ffff 0001 00000000 7fffffff",
+    ])
+    func badInputEndsTheConnectionAfterTheEarlierAnswers(hex: String) throws {
+        let client = try Client(stage.server())
+        try client.produce(0..<1)
+        var bytes = try ByteBuffer(plainHexEncodedBytes: hex)
+        bytes.writeImmutableBuffer(try frame(ProduceRequest(), 2))
+        try client.channel.writeInbound(bytes)
+        stage.reply(0).send(.init())
+        #expect(try client.answeredIDs() == [0])
+        #expect(stage.count == 1 && !client.channel.isActive)
+    }
+
+    @Test func anUnknownVersionOfApiVersionsIsAnsweredInVersionZero() throws {
+        let client = try Client(stage.server())
+        try client.channel.writeInbound(ByteBuffer(plainHexEncodedBytes: "0000000a 0012 0063 00000007 0000"))
+        var answer = try #require(client.answers().first)
+        #expect(answer.readInteger(as: Int32.self) == 7)
+        let response = try KafkaFrame.readResponse(to: ApiVersionsRequest.self, version: 0, from: answer)
+        #expect(response.errorCode == .unsupportedVersion && response.apis.map(\.key) == [0, 17, 18, 36])
+        #expect(client.channel.isActive)
+    }
+
+    @Test func requestsThatArrivedBeforeTheClientClosedAreAllStarted() throws {
+        let client = try Client(stage.server())
+        let count = KafkaLimits.pipelinedRequestsMax + 2
+        try client.produce(0..<count)
+        client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        for number in 0..<count {
+            try #require(stage.count > number)
+            stage.reply(number).sendNothing()
+            client.channel.embeddedEventLoop.run()
+        }
+        #expect(!client.channel.isActive)
+    }
+
+    @Test func aDrainAnswersWhatHasStartedAndStartsNothing() throws {
+        let client = try Client(stage.server())
+        try client.produce(0..<1)
+        client.channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain())
+        try client.produce(1..<2)
+        stage.reply(0).send(.init())
+        #expect(try client.answeredIDs() == [0])
+        #expect(stage.count == 1 && !client.channel.isActive)
+    }
+
+    @Test func theConnectionThatHoldsMostIsClosedWhenTheBudgetIsExceeded() throws {
+        let server = stage.server(budgetBytes: 100_000)
+        let clients = try [70_000, 40_000].map { bytes in
+            let client = try Client(server)
+            try client.channel.writeInbound(ByteBuffer(bytes: [0, 16, 0, 0] + [UInt8](repeating: 0, count: bytes - 4)))
+            return client
+        }
+        #expect(clients.map(\.channel.isActive) == [false, true] && server.budget.available == 60_000)
+        clients[1].channel.close(promise: nil)
+        #expect(server.budget.available == 100_000)
+    }
+
+    @Test func aRateDelaysRequestsAndSetsTheThrottleTime() throws {
+        var settings = AccessSettings()
+        settings.clientRate = .init(requests: 2)
+        let seconds = Seconds()
+        let clock = AccessClock(now: { seconds.value.withLock { $0 } * 1_000_000_000 })
+        let client = try Client(stage.server(Authenticator(settings, clock: clock)))
+        try client.produce(0..<3)
+        #expect(stage.count == 2 && !client.isReading)
+        stage.reply(0).send(.init())
+        var answer = try #require(client.answers().first)
+        answer.moveReaderIndex(forwardBy: 4)
+        #expect(try KafkaFrame.readResponse(to: ProduceRequest.self, version: 3, from: answer).throttleTimeMs > 0)
+        seconds.value.withLock { $0 += 1 }
+        client.wait(seconds: 1)
+        #expect(stage.count == 3)
+    }
+
+    private final class Seconds: Sendable { let value = Mutex<UInt64>(1) }
+
+    @Test func aStrangerIsClosedBeforeAnyHandlerRuns() throws {
+        let server = stage.server(Authenticator(AccessSettings(mode: .require)))
+        let (asking, long) = (try Client(server), try Client(server))
+        try asking.produce(0..<1)
+        try long.channel.writeInbound(ByteBuffer(integer: Int32(KafkaLimits.strangerRequestBytesMax + 1)))
+        #expect(stage.count == 0 && !asking.channel.isActive && !long.channel.isActive)
+    }
+
+    @Test func aWaitingRequestRunsAloneAndEndsWithTheClientsInput() async throws {
+        let wait = KafkaAPI { (_: MetadataRequest, context) async -> MetadataResponse in
+            let _: Result<Void, RequestError> = await PendingRequests.shared.run(
+                .read, within: 300_000, until: context.end
+            ) { _ in }
+            return MetadataResponse()
+        }
+        let server = stage.server(apis: [wait])
+        let channel = try await NIOAsyncTestingChannel { try attach(server, to: $0) }
+        try await channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1))
+        try await channel.writeInbound(frame(MetadataRequest(), 0))
+        try await channel.writeInbound(frame(ProduceRequest(), 1))
+        #expect(stage.count == 0)
+        channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        let answer = try await channel.waitForOutboundWrite(as: ByteBuffer.self)
+        #expect(answer.getInteger(at: 4, as: Int32.self) == 0)
+        try await channel.testingEventLoop.executeInContext {}
+        #expect(stage.count == 1)
+    }
+
+    @Test func thePortIsSharedByTheFirstByte() {
+        let server = stage.server()
+        #expect([0, 1, 0x40, 0x7F, 0x80, 0xFF].allSatisfy { server.claims(firstByte: $0) })
+        #expect(!(Array("PG*g".utf8) + [22]).contains { server.claims(firstByte: $0) })
+    }
+
+    @Test func everyAPIHasOneHandler() { #expect(KafkaAPI.all.map(\.key) == KafkaAPIKey.allCases) }
+}
+
+@Suite(.shared) struct KafkaBrokersTests {
+    @Test func aNameKeepsItsNumberUnlessAnotherHasIt() {
+        #expect(KafkaBrokers.ids(of: ["n1", "node-2", "strata-0"]) == ["n1": 1, "node-2": 2, "strata-0": 0])
+        let names = ["east-1", "west-1", "n2", "ada", "node-1a2b3c4d", "n12345"]
+        let ids = KafkaBrokers.ids(of: names)
+        #expect(ids == KafkaBrokers.ids(of: names.reversed()) && Set(ids.values).count == names.count)
+        #expect(ids.filter { $0.key != "n2" }.allSatisfy { (10_000..<1_000_000).contains($0.value) })
+        #expect(ids["ada"] == KafkaBrokers.ids(of: ["ada"])["ada"])
+    }
+
+    @Test func aWildcardIsReplacedByTheAddressThatTheClientReached() {
+        let members = [MemberAddress(name: "n1", address: "0.0.0.0:9092"), .init(name: "n2", address: "[::1]:7")]
+        let brokers = KafkaBrokers(members, reachedAt: ListenAddress(host: "10.0.0.7", port: 9092))
+        #expect(brokers.all.map { "\($0.id) \($0.host) \($0.port)" } == ["1 10.0.0.7 9092", "2 ::1 7"])
+    }
+}
