@@ -36,6 +36,18 @@ import Testing
         return bench
     }
 
+    @Test func aMemberTakesAnOffsetBack() throws {
+        var bench = try pair()
+        try bench.apply(sync("m1", 2))
+        let both = partitions(10, [0, 1])
+        try bench.apply(bench.commit("m1", epoch: 2, both))
+        let cleared = [OffsetToCommit.clearing(both[0], topicName: "a")]
+        try bench.apply(.commitOffsets(OffsetCommit(group: "g", memberID: "m1", epoch: 2, offsets: cleared, time: 1)))
+        try bench.restart()
+        #expect(bench.coordinator.committedOffsets(of: "g").map(\.value.partition) == [both[1]])
+        #expect(bench.coordinator.committedOffset(of: "g", both[0]) == nil)
+    }
+
     @Test func everybodyJoinsAndTheLeaderDividesTheWork() throws {
         var bench = try pair()
         let leader = try joined(bench, "m1")

@@ -162,7 +162,8 @@ extension ReplicatedBroker: TopicValidation {
     package func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error: RequestError = check(topic) { return completion(.failure(error)) }
         catchUp(patience: Self.confirmationPatience) { [self] result in
-            completion(result.flatMap { self.dryRun(topic.command) })
+            if case .failure = result { return completion(result) }
+            dryRun(topic.command, completion)
         }
     }
 
@@ -172,7 +173,7 @@ extension ReplicatedBroker: TopicValidation {
         if let error = BrokerLimits.check(topic: name, partitions: count) ?? BrokerLimits.check(access: name) {
             return completion(.failure(error))
         }
-        find(name, completion) { [self] in completion(dryRun(.topics(.addPartitions(id: $0.id, count: count)))) }
+        find(name, completion) { [self] in dryRun(.topics(.addPartitions(id: $0.id, count: count)), completion) }
     }
 
     package func validate(
@@ -181,11 +182,18 @@ extension ReplicatedBroker: TopicValidation {
         find(name, completion) { _ in completion(.success(())) }
     }
 
-    /// Applies a command to a copy of the controller's state.
-    private func dryRun(_ command: ControllerCommand) -> Result<Void, RequestError> {
-        var state: ControllerState = controller.current
-        if let error = ControllerMachine.checkBudget(command, in: state, partitionsMax: nil) { return .failure(error) }
-        return state.apply(command, at: .max).result.map { _ in }
+    /// Applies a command to a copy of the controller's state. Placing replicas takes too long for the host's thread.
+    private func dryRun(
+        _ command: ControllerCommand, _ completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        let isTaken: Bool = blocking.offer { [self] in
+            var state: ControllerState = controller.current
+            if let error = ControllerMachine.checkBudget(command, in: state, partitionsMax: nil) {
+                return completion(.failure(error))
+            }
+            completion(state.apply(command, at: .max).result.map { _ in })
+        }
+        if !isTaken { completion(.failure(.tooManyReads)) }
     }
 }
 

@@ -7,6 +7,8 @@ import Base
 package enum ConsumerProtocol {
     /// The protocol type of the groups that use this format.
     package static let type: String = "consumer"
+    /// The most topics that are read of a subscription. No cluster has more.
+    static let topicsMax: UInt32 = 10_000
 
     /// The partitions of one topic that a member reads.
     package struct Partitions: Hashable, Sendable {
@@ -20,7 +22,7 @@ package enum ConsumerProtocol {
     package static func topics(inSubscription bytes: [UInt8]) -> [String] {
         var reader: ByteReader = ByteReader(bytes[...])
         guard reader.read(Int16.self) != nil else { return [] }
-        return reader.array { $0.name() } ?? []
+        return reader.array(max: topicsMax) { $0.name() } ?? []
     }
 
     /// The partitions of an assignment; empty if the bytes are none.
@@ -75,10 +77,12 @@ extension ClassicJoin {
 
 extension ByteReader {
     /// Each element takes at least one byte, so a false count ends with the input.
-    fileprivate mutating func array<Element>(_ element: (inout ByteReader) -> Element?) -> [Element]? {
+    fileprivate mutating func array<Element>(
+        max limit: UInt32 = .max, _ element: (inout ByteReader) -> Element?
+    ) -> [Element]? {
         guard let count: UInt32 = read(UInt32.self)?.byteSwapped else { return nil }
         var elements: [Element] = []
-        for _ in 0..<count {
+        for _ in 0..<Swift.min(count, limit) {
             guard let next: Element = element(&self) else { return nil }
             elements.append(next)
         }

@@ -229,12 +229,12 @@ extension GroupCoordinator {
 
     /// The committed offsets of a group by partition; empty when there is no such group.
     public func committedOffsets(of group: String) -> [CommittedOffset] {
-        self.group(spelled: group)?.offsets.sorted ?? []
+        self.group(spelled: group)?.offsets.sorted.filter { !$0.value.isCleared } ?? []
     }
 
     /// The committed offset of one partition.
     public func committedOffset(of group: String, _ partition: TopicPartition) -> CommittedOffset? {
-        self.group(spelled: group)?.offsets.entries[partition]
+        (self.group(spelled: group)?.offsets.entries[partition]).flatMap { $0.value.isCleared ? nil : $0 }
     }
 
     /// The names of all groups, in order.

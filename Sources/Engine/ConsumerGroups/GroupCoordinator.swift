@@ -222,7 +222,7 @@ public struct GroupCoordinator: Sendable {
     /// - Parameter end: returns nil to leave a partition's offsets alone.
     package mutating func lowerOffsets(to end: (TopicPartition) -> UInt64?) {
         for group in groups.values.sorted(by: { $0.name < $1.name }) {
-            for old in group.offsets.sorted {
+            for old in group.offsets.sorted where !old.value.isCleared {
                 var value = old.value
                 guard let end = end(value.partition), end < value.offset else { continue }
                 value.offset = end

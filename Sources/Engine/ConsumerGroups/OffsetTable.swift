@@ -12,6 +12,16 @@ public struct CommittedOffset: Hashable, Sendable {
     public let expiresAt: UInt64
 }
 
+extension OffsetToCommit {
+    /// A commit that takes a partition's offset back, as Kafka's clients do with a negative one. It is checked and
+    /// stored like any other, so replicas of every version agree; only the queries leave it out.
+    package static func clearing(_ partition: TopicPartition, topicName: String) -> OffsetToCommit {
+        OffsetToCommit(partition: partition, topicName: topicName, offset: .max, leaderEpoch: .min)
+    }
+
+    var isCleared: Bool { offset == .max && leaderEpoch == .min }
+}
+
 struct OffsetTable: Hashable, Sendable {
     private(set) var entries: [TopicPartition: CommittedOffset] = [:]
     /// The latest expiry time of all offsets.

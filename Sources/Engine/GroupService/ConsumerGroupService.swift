@@ -17,6 +17,8 @@ public struct NamedOffset: Hashable, Sendable {
     public var leaderEpoch: Int32
     /// A text that is kept beside the offset.
     public var metadata: String
+    /// Whether the partition is to have no offset, whatever the other fields say.
+    package var clears: Bool = false
 
     /// Creates an offset to commit or set.
     public init(

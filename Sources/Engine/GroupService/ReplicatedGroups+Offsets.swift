@@ -143,6 +143,7 @@ extension NamedOffset {
         let place =
             topicID == 0
             ? try directory.partition(partition, of: topic) : TopicPartition(topic: topicID, partition: partition)
+        if clears { return OffsetToCommit.clearing(place, topicName: topic) }
         return OffsetToCommit(
             partition: place, topicName: topic, offset: offset, leaderEpoch: leaderEpoch, metadata: metadata)
     }

@@ -16,7 +16,7 @@ package final class PendingRequests: Sendable {
     /// The deadline of a request that names none.
     package static let defaultMilliseconds: Int64 = 10_000
     /// The longest time-out that a client may request.
-    static let millisecondsMax: Int64 = 300_000
+    package static let millisecondsMax: Int64 = 300_000
 
     /// What a deadline means for a request.
     package enum Kind: Sendable {

@@ -22,16 +22,20 @@ struct KafkaCalls: Sendable {
 
     /// The most calls of one request that are under way together.
     static let concurrentMax: Int = 32
+    /// How long a request may begin calls if its client has gone. A last commit is often followed by a close.
+    static let abandonedTimeMax: Duration = .seconds(1)
 
     let context: KafkaContext
     private let codes: Codes
-    private let deadline: ContinuousClock.Instant
+    private let begun: ContinuousClock.Instant = .now
+    private let limitMilliseconds: Int64
 
     /// - Parameter timeoutMs: for all calls together; 0 or less for the server's default.
     init(_ context: KafkaContext, _ codes: Codes, timeoutMs: Int32 = 0) {
         self.context = context
         self.codes = codes
-        deadline = .now + .milliseconds(timeoutMs > 0 ? Int64(timeoutMs) : PendingRequests.defaultMilliseconds)
+        limitMilliseconds =
+            timeoutMs > 0 ? min(Int64(timeoutMs), PendingRequests.millisecondsMax) : PendingRequests.defaultMilliseconds
     }
 
     /// Why the caller may not do this now; nil if it may.
@@ -74,7 +78,7 @@ struct KafkaCalls: Sendable {
         return refusal(of: operation).map { .failure($0) } ?? result.mapError(failure)
     }
 
-    /// Describes the named topics that exist, by the bytes of their names. Check the permission for each name first.
+    /// Describes the named topics that exist, by the bytes of their names. Show each only with its permission.
     func topics(named names: [String]) async -> Result<[[UInt8]: TopicDescription], KafkaFailure> {
         guard !names.isEmpty else { return .success([:]) }
         let cluster: Result<ClusterDescription, KafkaFailure> = await read(.describeTopics([])) {
@@ -104,10 +108,11 @@ struct KafkaCalls: Sendable {
     private func run<Value: Sendable>(
         _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
     ) async -> Result<Value, RequestError> {
-        let left: Int64 = Int64((deadline - .now) / .milliseconds(1))
+        let spent: Duration = begun.duration(to: ContinuousClock.now)
+        let left: Int64 = limitMilliseconds - Int64(spent / Duration.milliseconds(1))
         let pending: PendingRequests = context.services.pending
         let result: Result<Value, RequestError>
-        if left < 0 {
+        if left < 0 || spent > Self.abandonedTimeMax && context.end.isReached {
             result = .failure(.unavailable("the request's time is over; name fewer things in one request"))
         } else if let end {
             result = await pending.run(kind, within: left, until: end, start: start)

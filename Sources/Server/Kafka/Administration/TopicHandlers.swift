@@ -157,8 +157,16 @@ enum TopicHandlers {
     static func deleteRecords(_ request: DeleteRecordsRequest, _ context: KafkaContext) async -> DeleteRecordsResponse {
         let calls: KafkaCalls = KafkaCalls(context, .partitions, timeoutMs: request.timeoutMs)
         var response: DeleteRecordsResponse = DeleteRecordsResponse()
+        var seen: [[UInt8]: Set<Int32>] = [:]
         for topic in request.topics {
-            let partitions: [DeleteRecordsResponse.Partition] = await calls.each(topic.partitions) {
+            // A partition that is named again must not fill the audit log.
+            let name: [UInt8] = Array(topic.name.utf8)
+            var answered: Set<Int32> = seen.removeValue(forKey: name) ?? []
+            let wanted: [DeleteRecordsRequest.Partition] = topic.partitions.filter {
+                answered.insert($0.index).inserted
+            }
+            seen[name] = answered
+            let partitions: [DeleteRecordsResponse.Partition] = await calls.each(wanted) {
                 await trim($0, of: topic.name, calls)
             }
             response.topics.append(DeleteRecordsResponse.Topic(name: topic.name, partitions: partitions))

@@ -36,7 +36,12 @@ enum CommitHandlers {
             let named: [(name: String, id: UInt64)] = [(topic.name, 0)]
             let own: ServiceOperation = operation(ServiceOperation.Offsets(group: group, topics: named))
             let refusal: KafkaFailure? = general ?? calls.refusal(of: own, .topicsOfGroups)
-            return topic.partitions.map { Entry(place: place, topic: topic.name, index: $0, code: refusal?.code) }
+            var code: KafkaErrorCode? = refusal?.code
+            // Each undecided partition has its topic's name looked up.
+            if code == nil, topic.name.utf8.count > BrokerLimits.topicNameBytesMax {
+                code = KafkaErrorCode.unknownTopicOrPartition
+            }
+            return topic.partitions.map { Entry(place: place, topic: topic.name, index: $0, code: code) }
         }
     }
 
@@ -93,7 +98,6 @@ enum CommitHandlers {
 
     private static func problem(_ offset: OffsetCommitRequest.Partition) -> KafkaErrorCode? {
         if offset.index < 0 { return .unknownTopicOrPartition }
-        if offset.offset < 0 { return .offsetOutOfRange }
         let bytes: Int = offset.metadata?.utf8.count ?? 0
         return bytes > GroupLimits().offsetMetadataBytesMax ? .offsetMetadataTooLarge : nil
     }
@@ -103,10 +107,14 @@ enum CommitHandlers {
         _ offsets: [OffsetCommitRequest.Partition], _ entries: [Entry], of request: OffsetCommitRequest,
         _ calls: KafkaCalls
     ) async -> KafkaErrorCode {
-        let named: [NamedOffset] = zip(entries, offsets).filter { $0.0.code == nil }.map { entry, offset in
-            NamedOffset(
+        var named: [NamedOffset] = []
+        for (entry, offset) in zip(entries, offsets) where entry.code == nil {
+            // Terms begin at 1. Some clients send 0 for an unknown epoch, which others would take for a truncation.
+            var next: NamedOffset = NamedOffset(
                 topic: entry.topic, partition: UInt32(clamping: offset.index), offset: UInt64(clamping: offset.offset),
-                leaderEpoch: offset.leaderEpoch, metadata: offset.metadata ?? "")
+                leaderEpoch: offset.leaderEpoch > 0 ? offset.leaderEpoch : -1, metadata: offset.metadata ?? "")
+            next.clears = offset.offset < 0
+            named.append(next)
         }
         guard !named.isEmpty else { return .none }
         // A consumer that has left its group may still send its old id.
@@ -169,7 +177,9 @@ enum CommitHandlers {
             let refusal: KafkaFailure? =
                 result.refusal ?? calls.refusal(of: .describeTopics([topic.name]), .topicsOfGroups)
             let known: [Int32: OffsetToCommit] = refusal == nil ? committed[name] ?? [:] : [:]
-            let indexes: [Int32] = topic.partitions.filter { seen[name, default: []].insert($0).inserted }
+            var answered: Set<Int32> = seen.removeValue(forKey: name) ?? []
+            let indexes: [Int32] = topic.partitions.filter { answered.insert($0).inserted }
+            seen[name] = answered
             return OffsetFetchResponse.Topic(
                 name: topic.name, partitions: indexes.map { partition($0, known[$0], refusal) })
         }

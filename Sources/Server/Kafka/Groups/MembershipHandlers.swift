@@ -57,13 +57,15 @@ enum MembershipHandlers {
     static func join(_ request: JoinGroupRequest, _ context: KafkaContext) async -> JoinGroupResponse {
         let groups: any KafkaGroupService = context.services.groups
         let join: ClassicJoin = ClassicJoin(request, clientID: context.clientID, host: context.caller.address)
-        let operation: ServiceOperation = .heartbeat(group: join.group, topics: join.subscribedTopics)
         let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
         var response: JoinGroupResponse = JoinGroupResponse()
         response.memberID = request.memberID
-        if let refusal: KafkaFailure = calls.refusal(of: .heartbeat(group: join.group, topics: []))
-            ?? calls.refusal(of: operation, .topicsOfGroups)
-        {
+        if let refusal: KafkaFailure = calls.refusal(of: .heartbeat(group: join.group, topics: [])) {
+            response.errorCode = refusal.code
+            return response
+        }
+        let operation: ServiceOperation = .heartbeat(group: join.group, topics: join.subscribedTopics)
+        if let refusal: KafkaFailure = calls.refusal(of: operation, .topicsOfGroups) {
             response.errorCode = refusal.code
             return response
         }
