@@ -58,7 +58,7 @@ public enum ReadReplica: Hashable, Sendable {
 
 /// Where a batch landed.
 public struct ProduceReceipt: Hashable, Sendable {
-    /// Offset of its first record; 0 for `Acks.none`, which is answered before the batch is proposed.
+    /// Offset of its first record; 0 for `Acks.none`, which is answered before the batch has an offset.
     public var baseOffset: UInt64
     /// The number of records in the batch.
     public var recordCount: UInt32

@@ -86,11 +86,12 @@ public final class ReplicatedBroker: BrokerService {
                 return completion(.failure(error))
             }
             budget.enter(bytes: batch.count) { [self] in
-                if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
                 propose(batch, of: records, to: group, acks: acks, patience: patience) { result in
                     guard acks != .none else { return }
                     completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records) })
                 }
+                // The answer may release the producer's next batch, which must not overtake this one.
+                if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
             } refuse: {
                 completion(.failure($0))
             }

@@ -9,6 +9,7 @@ from .versions import first_partition
 from .wire import Message, Wire, codes
 
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, NOT_LEADER, NOT_ENOUGH_REPLICAS, INVALID_ACKS = 1, 2, 3, 6, 19, 21
+INVALID_REQUEST: int = 42
 OUT_OF_ORDER, OLD_PRODUCER_EPOCH, NO_SESSION, FENCED_EPOCH, UNKNOWN_EPOCH = 45, 47, 70, 74, 75
 MAX_TIMESTAMP: int = -3
 # Longer than any check waits, so only a record or an error can end such a fetch in time.
@@ -17,7 +18,7 @@ FOREVER_MS: int = 600_000
 
 def partitions(part: Part) -> None:
     with part.cluster(3, tls="off") as cluster:
-        for rule in (refusals, epochs, least_bytes, producers, mixed_codecs, times):
+        for rule in (refusals, epochs, least_bytes, producers, mixed_codecs, long_requests, times):
             topic = rule.__name__
             with Wire(cluster.nodes[0]) as wire:
                 wire.must(messages.create_topic(topic))
@@ -129,6 +130,15 @@ def mixed_codecs(part: Part, wire: Wire, topic: str) -> None:
                for number in range(200)]
     found = [each.base_offset for each in pipeline(wire, topic, batches)]
     part.check("plain batches do not overtake compressed ones", found == list(range(200)), found)
+
+
+def long_requests(part: Part, wire: Wire, topic: str) -> None:
+    message = messages.produce(topic, messages.batch(b"x"))
+    message.fields["topic_data"][0]["partition_data"] *= 5000
+    found = [each.base_offset for each in wire.ask(message).responses[0].partition_responses]
+    part.check("more batches than the broker takes at a time keep their order", found == list(range(5000)), found[-3:])
+    found = codes(wire.ask(messages.fetch(topic, 0, [0] * 10_001)))
+    part.check("a fetch of more partitions than a cluster has is refused", found == {INVALID_REQUEST}, found)
 
 
 def times(part: Part, wire: Wire, topic: str) -> None:

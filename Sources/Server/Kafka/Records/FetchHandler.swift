@@ -6,6 +6,8 @@ import FrontEndKit
 import KafkaProtocol
 
 struct FetchHandler {
+    static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
+
     private let request: FetchRequest
     private let context: KafkaContext
     /// For each topic of the request, why it may not be read.
@@ -27,7 +29,12 @@ struct FetchHandler {
     private init(_ request: FetchRequest, _ context: KafkaContext) {
         self.request = request
         self.context = context
-        refusals = request.topics.map { Self.refusal(of: $0.name, context) }
+        // Only a request that repeats or invents partitions has more, and each would cost a read.
+        let isTooLong: Bool = request.topics.reduce(0) { $0 + $1.partitions.count } > Self.partitionsMax
+        if isTooLong { context.note(RequestOutcome.rejected) }
+        refusals = request.topics.map {
+            isTooLong ? KafkaFailure(.invalidRequest, "too many partitions") : Self.refusal(of: $0.name, context)
+        }
         for (topic, refusal) in zip(request.topics, refusals) where refusal == nil {
             for partition in topic.partitions {
                 // A negative number becomes one that no topic and no log reaches.
@@ -88,7 +95,6 @@ struct FetchHandler {
             wait = fetched.wait(forBytes: bytes) { done(.success(())) }
         }
         wait?.cancel()
-        context.restartClock()
     }
 
     private func batches(of part: FetchedPartitions.Part, leaderEpoch: Int32) -> Result<FetchedBatches, KafkaFailure> {

@@ -31,15 +31,24 @@ final class ProduceQueue: Sendable {
         /// The batches that the task has yet to send.
         var ready: [Entry] = []
         var hasTask: Bool = false
+        /// The batches that the broker has not answered.
+        var sentCount: Int = 0
+
+        var maySendAtOnce: Bool { ready.isEmpty && !hasTask && sentCount < ProduceQueue.sentMax }
+        /// The task waits for half of the room, so that it sends many batches at a time.
+        var isTaskDue: Bool { !ready.isEmpty && sentCount <= ProduceQueue.sentMax / 2 }
 
         /// - Returns: whether the caller must start the task.
         mutating func enqueue(_ entries: [Entry]) -> Bool {
-            guard !entries.isEmpty else { return false }
             ready += entries
-            defer { hasTask = true }
-            return !hasTask
+            guard !hasTask, isTaskDue else { return false }
+            hasTask = true
+            return true
         }
     }
+
+    /// The batches that the broker has at a time. One request could otherwise fill the node's `PendingRequests`.
+    static let sentMax: Int = 4096
 
     private let state: Mutex<State> = Mutex(State())
 
@@ -50,8 +59,10 @@ final class ProduceQueue: Sendable {
         let isCompressed: Bool = RecordBatchView.isCompressed(batch.bytes)
         let (step, needsTask): (Order.Step, Bool) = state.withLock { state in
             let step: Order.Step = state.order.add(batch, to: batch.topic, batch.partition, by: producer)
-            guard case .send(let ticket) = step, isCompressed || state.hasTask else { return (step, false) }
-            return (.hold, state.enqueue([(batch, ticket)]))
+            guard case .send(let ticket) = step else { return (step, false) }
+            if isCompressed || !state.maySendAtOnce { return (.hold, state.enqueue([(batch, ticket)])) }
+            state.sentCount += 1
+            return (step, false)
         }
         switch step {
         case .send(let ticket): send(batch, ticket)
@@ -65,6 +76,7 @@ final class ProduceQueue: Sendable {
         let finish: @Sendable (Result<ProduceReceipt, RequestError>, String?) -> Void = { [self] result, id in
             let (outcome, needsTask): (Order.Outcome, Bool) = state.withLock { state in
                 let outcome: Order.Outcome = state.order.finish(ticket, with: result)
+                state.sentCount -= 1
                 return (outcome, state.enqueue(outcome.released))
             }
             if needsTask { startTask() }
@@ -89,9 +101,12 @@ final class ProduceQueue: Sendable {
     /// Returns nil when the task must end.
     private func drainReady() -> [Entry]? {
         state.withLock { state in
-            state.hasTask = !state.ready.isEmpty
-            defer { state.ready = [] }
-            return state.hasTask ? state.ready : nil
+            state.hasTask = state.isTaskDue
+            guard state.hasTask else { return nil }
+            let entries: [Entry] = Array(state.ready.prefix(Self.sentMax - state.sentCount))
+            state.ready = Array(state.ready.dropFirst(entries.count))
+            state.sentCount += entries.count
+            return entries
         }
     }
 }
