@@ -182,6 +182,14 @@ import Testing
         }
     }
 
+    @Test func aNodeThatHasJustStartedCallsNoPeerAway() throws {
+        let cluster = try SimulatedCluster(seed: 1)
+        for _ in 0..<100 {
+            cluster.world.run(for: Self.second / 20)
+            #expect(cluster.nodes.allSatisfy { $0.node?.broker.describe().away == [] })
+        }
+    }
+
     @Test func aNodeThatIsAwayIsNotInSync() throws {
         let run = try Run(nodes: 3, partitions: 1)
         let leader = try run.leader()

@@ -38,7 +38,7 @@ public final class HostCounters: Sendable {
     public let underReplicatedPartitions = Atomic<UInt64>(0)
     /// Replication lag and snapshot progress, refreshed once a second.
     public let progress = Mutex(ReplicationProgress())
-    /// Refreshed once a second.
+    /// Refreshed at least once a second.
     package let missingReplicas: Mutex<MissingReplicas> = Mutex(MissingReplicas())
 
     /// Creates counters at zero.
@@ -62,6 +62,7 @@ extension ClusterHost {
         inbox.counters.bytesInFlight.store(UInt64(bytes), ordering: .relaxed)
         inbox.counters.groupsAwake.store(UInt64(schedule.awake.count), ordering: .relaxed)
         refreshPeerBytes()
+        refreshSilentPeers()
         guard replication.isDue(now: now) else { return }
         let lacking = replication.countUnderReplicated(groups, orElse: membership.target) { [peers] in
             peers.lastContact(of: $0) != nil
@@ -72,9 +73,15 @@ extension ClusterHost {
             peers.lastContact(of: $0) != nil
         }
         inbox.counters.progress.withLock { $0 = progress }
-        let silent: [NodeID] = all.map(\.id).filter { $0 != member.id && peers.lastContact(of: $0) == nil }
-        let missing: MissingReplicas = MissingReplicas(behind: replication.behind, silent: silent)
-        inbox.counters.missingReplicas.withLock { $0 = missing }
+        inbox.counters.missingReplicas.withLock { [behind = replication.behind] in $0.behind = behind }
+    }
+
+    private func refreshSilentPeers() {
+        guard replication.hasSettled(now: now) else { return }
+        let silent: [NodeID] = members.current.members.map(\.member.id).filter {
+            $0 != member.id && peers.lastContact(of: $0) == nil
+        }
+        inbox.counters.missingReplicas.withLock { $0.silent = silent }
     }
 
     private func refreshPeerBytes() {

@@ -18,11 +18,21 @@ struct ReplicationWatch {
     /// Nanoseconds between checks, which is also the lag that a replica is allowed.
     static let interval: UInt64 = 1_000_000_000
 
+    /// Nanoseconds after a start in which no peer counts as silent, because it may still be connecting.
+    static let settlingTime: UInt64 = 3_000_000_000
+
+    private var firstLook: UInt64?
     private var nextLook: UInt64 = 0
     /// The commit index of each group led here, as of the last check.
     private var committed: [GroupID: LogIndex] = [:]
     /// The replicas that the last check missed.
     private(set) var behind: [GroupID: [NodeID]] = [:]
+
+    mutating func hasSettled(now: UInt64) -> Bool {
+        let first: UInt64 = firstLook ?? now
+        firstLook = first
+        return now >= first + Self.settlingTime
+    }
 
     mutating func isDue(now: UInt64) -> Bool {
         guard now >= nextLook else { return false }
