@@ -3,16 +3,18 @@ import NIOCore
 import ServerConfig
 
 enum KafkaLimits {
-    /// The largest request. The first byte of its length is 0, which tells it from gRPC and TLS.
+    /// The largest Produce request. It is Kafka's default, which some clients fill with a batch for each partition.
+    static let produceBytesMax: Int = 100 * 1024 * 1024
+    /// The largest request of any other API.
     static let requestBytesMax: Int = 16 * 1024 * 1024 - 1
     /// The largest request before the client has signed in, where it must.
     static let strangerRequestBytesMax: Int = 8 * 1024
     /// Requests of one connection without an answer, and their bytes. Beyond either, the node stops reading.
     static let pipelinedRequestsMax: Int = 1024
     static let pipelinedBytesMax: Int = 32 * 1024 * 1024
-    /// Bytes of unfinished requests and unsent answers of all connections: at most a quarter of the memory limit.
+    /// Bytes of unanswered requests and unsent answers of all connections. The largest request always fits.
     static let nodeBytesMax: Int = max(
-        64 << 20, min(512 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
+        128 << 20, min(512 << 20, Int(clamping: ResourceLimits.own.memoryLimitBytes ?? .max) / 4))
     /// A connection that holds less is not counted against ``nodeBytesMax``, which saves a lock for each request.
     static let uncountedBytesMax: Int = 16 * 1024
     /// What a Fetch may return however little of ``nodeBytesMax`` is left.

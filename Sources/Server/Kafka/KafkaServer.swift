@@ -59,8 +59,9 @@ package final class KafkaServer: SharedPortProtocol {
     let entries: [Int16: Entry]
     /// Counts requests that end their connection before a handler sees them.
     let refused: OperationMetrics
-    /// Bytes of unfinished requests and of unsent answers.
+    /// Bytes of unanswered requests and of unsent answers.
     let budget: SharedBudget
+    private let budgetBytes: Int
     /// The Fetch requests that run or wait.
     let fetches: Atomic<Int> = Atomic(0)
 
@@ -84,10 +85,11 @@ package final class KafkaServer: SharedPortProtocol {
         }
         self.entries = entries
         refused = named["Other"] ?? services.metrics.operation("Other", of: .kafka)
+        self.budgetBytes = budgetBytes
         budget = SharedBudget(totalMax: budgetBytes)
     }
 
-    /// A request begins with the highest byte of its length, which is 0. Lengths that are too large are taken too, so
+    /// A request begins with the highest byte of its length, which is below 7. Larger lengths are taken too, so
     /// that they are refused at once. Text and TLS go to HTTP/2, whose answer tells such a client what it has reached.
     package func claims(firstByte: UInt8) -> Bool {
         let isLetter: Bool = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(firstByte | 0x20)
@@ -101,6 +103,9 @@ package final class KafkaServer: SharedPortProtocol {
         let session: KafkaSession = KafkaSession(self, connection, localAddress: channel.localAddress)
         try channel.pipeline.syncOperations.addHandlers(WriteCoalescer(), KafkaConnection(session, executor: executor))
     }
+
+    /// Whether half of the budget is used. Connections then hold one request at a time, so that none has to be closed.
+    var isShortOfMemory: Bool { budget.available < budgetBytes / 2 }
 
     /// One Fetch's share of what is left of the budget.
     var fetchBytesMax: Int {

@@ -1,4 +1,4 @@
-// One Kafka connection with handlers that the test ends: the order of answers, back-pressure, time limits and bad input.
+// One Kafka connection with handlers that the test ends: order, back-pressure, time limits and bad input.
 import Cluster
 import KafkaProtocol
 import Logging
@@ -163,7 +163,8 @@ private struct Client {
     }
 
     @Test(arguments: [
-        "80000000", "01000000", "00000000", "0000000a 7f00 0000 00000001 0000", "0000000a 0000 0063 00000001 0000",
+        "80000000", "06400001", "01000000 0012", "00000000", "0000000a 7f00 0000 00000001 0000",
+        "0000000a 0000 0063 00000001 0000",
         "00000016 0000 0003 00000001 0000 ffff 0001 00000000 7fffffff",
     ])
     func badInputEndsTheConnectionAfterTheEarlierAnswers(hex: String) throws {
@@ -222,6 +223,17 @@ private struct Client {
         #expect(server.budget.available == 100_000)
     }
 
+    @Test func aNodeThatIsShortOfMemoryTakesOneRequestOfAConnectionAtATime() throws {
+        let server = stage.server(budgetBytes: 100_000)
+        let (holder, client) = (try Client(server), try Client(server))
+        try holder.channel.writeInbound(ByteBuffer(bytes: [6, 0, 0, 0] + [UInt8](repeating: 0, count: 60_000)))
+        try client.produce(0..<2)
+        #expect(stage.count == 1 && !client.isReading && holder.isReading && holder.channel.isActive)
+        stage.reply(0).send(.init())
+        #expect(try client.answeredIDs() == [0])
+        #expect(stage.count == 2)
+    }
+
     @Test func aRateDelaysRequestsAndSetsTheThrottleTime() throws {
         var settings = AccessSettings()
         settings.clientRate = .init(requests: 2)
@@ -234,6 +246,9 @@ private struct Client {
         var answer = try #require(client.answers().first)
         answer.moveReaderIndex(forwardBy: 4)
         #expect(try KafkaFrame.readResponse(to: ProduceRequest.self, version: 3, from: answer).throttleTimeMs > 0)
+        stage.reply(1).sendNothing()
+        client.wait(seconds: 150)
+        #expect(client.channel.isActive)
         seconds.value.withLock { $0 += 1 }
         client.wait(seconds: 1)
         #expect(stage.count == 3)

@@ -12,6 +12,9 @@ extension KafkaAPI {
 }
 
 struct MetadataHandler {
+    /// Kafka's own topics. Some clients ask for them while a coordinator is missing, which must not create them.
+    private static let internalTopics: [String] = ["__consumer_offsets", "__transaction_state"]
+
     private let request: MetadataRequest
     private let context: KafkaContext
 
@@ -60,7 +63,7 @@ struct MetadataHandler {
         }
         let allowed: [String] = names.filter { refusals[$0] == nil }
         var (view, isCurrent): (ClusterView, Bool) = await describe(ids.isEmpty ? allowed : [])
-        let missing: [String] = allowed.filter { view.topic(named: $0) == nil }
+        let missing: [String] = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
         if isCurrent, !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
             (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])

@@ -51,7 +51,7 @@ struct KafkaAnswers {
     }
 
     private var queue: CircularBuffer<(request: Request, answer: KafkaAnswer?)> = CircularBuffer()
-    private var requestBytes: Int = 0
+    private(set) var requestBytes: Int = 0
     /// The number of the next request.
     private(set) var next: UInt64 = 0
     /// The bytes of answers that wait for an earlier one.

@@ -1,7 +1,7 @@
 // One Kafka connection: cuts the input into frames, starts their handlers, and writes the answers in the order of the
 // requests. Everything here runs on the connection's event loop.
 //
-// Produce requests overlap with each other; any other request runs alone. While a whole request must wait (for earlier
+// Produce requests overlap with each other; any other request runs alone. While a request must wait (for earlier
 // ones, for a rate, or for the client to read), the node stops reading. A request that can't be understood ends the
 // connection, as in Kafka: the protocol has no answer for it.
 import Base
@@ -49,7 +49,7 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var stage: Stage = .open
     private var clearance: Clearance = .unasked
     private var isInputClosed: Bool = false
-    /// A whole request waits.
+    /// A request waits, so nothing more is read.
     private var isStalled: Bool = false
     private var isReadWanted: Bool = false
     private var isProceeding: Bool = false
@@ -157,7 +157,8 @@ extension KafkaConnection {
         if unread.isOverdue(unsentBytes > 0 ? sentWrites : nil, now: now) {
             server.authenticator.connections.count(.slowReader)
             context.close(promise: nil)
-        } else if unfinished.isOverdue(isQuiet && input.readableBytes > 0 ? answers.next : nil, now: now) {
+        } else if unfinished.isOverdue(isQuiet && !isStalled && input.readableBytes > 0 ? answers.next : nil, now: now)
+        {
             context.close(promise: nil)
         } else if let idle, now - idle.since >= KafkaLimits.idleTimeMax {
             context.close(promise: nil)
@@ -191,31 +192,39 @@ extension KafkaConnection {
         settleBudget()
     }
 
-    /// Starts the requests that have arrived. Returns whether a whole one is left that must wait.
+    /// Starts the requests that have arrived. Returns whether one is left that must wait.
     private func startRequests() throws -> Bool {
-        while stage == .open, let channel: any Channel = context?.channel, let frame: ByteBuffer = try nextFrame() {
-            guard channel.isWritable, try start(frame) else { return true }
+        while stage == .open, let channel: any Channel = context?.channel, let length: Int = try nextLength() {
+            let hasRoom: Bool =
+                answers.allowsRequest(isPipelined: true) && (answers.isEmpty || !server.isShortOfMemory)
+            if length > KafkaLimits.strangerRequestBytesMax {
+                // The rest of a large request is read only when it can start, and only from a client that may send it.
+                guard hasRoom else { return true }
+                _ = try session.identify()
+            }
+            let first: Int = input.readerIndex + KafkaFrame.lengthBytes
+            guard let frame: ByteBuffer = input.getSlice(at: first, length: length) else { break }
+            guard hasRoom, channel.isWritable, try start(frame) else { return true }
             guard stage == .open else { break }
-            input.moveReaderIndex(forwardBy: KafkaFrame.lengthBytes + frame.readableBytes)
+            input.moveReaderIndex(to: first + length)
             if input.readableBytes == 0 { input = ByteBuffer() }
         }
         return false
     }
 
-    /// The next request without its length, once it is whole. It stays in the input.
-    private func nextFrame() throws -> ByteBuffer? {
+    /// The length of the next request, once it has arrived.
+    private func nextLength() throws -> Int? {
         guard let length: Int = input.peekInteger(as: UInt32.self).map({ Int($0) }) else { return nil }
-        guard length <= KafkaLimits.requestBytesMax else {
-            throw Violation(description: "a request has \(length) bytes; \(KafkaLimits.requestBytesMax) are allowed")
-        }
-        // A client may send a large request behind its credentials, before they are checked.
-        if length > KafkaLimits.strangerRequestBytesMax, answers.exclusive == nil { _ = try session.identify() }
-        return input.getSlice(at: input.readerIndex + KafkaFrame.lengthBytes, length: length)
+        let key: Int16? = input.getInteger(at: input.readerIndex + KafkaFrame.lengthBytes)
+        let mayBeProduce: Bool = key == nil || key == KafkaAPIKey.produce.rawValue
+        let limit: Int = mayBeProduce ? KafkaLimits.produceBytesMax : KafkaLimits.requestBytesMax
+        guard length <= limit else { throw Violation(description: "a request has \(length) bytes; \(limit) may come") }
+        return length
     }
 
     /// Returns false if the request must wait.
     private func start(_ frame: ByteBuffer) throws -> Bool {
-        guard let mailbox, answers.allowsRequest(isPipelined: true) else { return false }
+        guard let mailbox else { return false }
         let bytes: Int = frame.readableBytes
         if session.exchange == .inBareFrame {
             let slot: KafkaAnswerSlot = KafkaAnswerSlot(number: answers.expect(.init(bytes: bytes)), mailbox: mailbox)
@@ -354,7 +363,7 @@ extension KafkaConnection {
     /// Counts what the connection holds. If the node's budget is exceeded, the connection that holds most is closed.
     private func settleBudget() {
         guard stage != .closed else { return }
-        let held: Int = input.readableBytes + answers.heldBytes + unsentBytes
+        let held: Int = input.readableBytes + answers.requestBytes + answers.heldBytes + unsentBytes
         let counted: Int = held > KafkaLimits.uncountedBytesMax ? held : 0
         let change: Int = counted - exchange(&budgetedBytes, with: counted)
         if change < 0 { server.budget.release(-change, of: session.connection) }
