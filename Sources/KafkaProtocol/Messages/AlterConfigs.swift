@@ -6,7 +6,7 @@ package struct AlterConfigsRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...2
     package static let firstFlexibleVersion: Int16 = 2
 
-    package struct Resource: KafkaStructure {
+    package struct ConfigResource: KafkaStructure {
         package var type: Int8 = 0
         package var name: String = ""
         package var configs: [CreateTopicsRequest.Config] = []
@@ -24,7 +24,7 @@ package struct AlterConfigsRequest: KafkaRequest {
         }
     }
 
-    package var resources: [Resource] = []
+    package var resources: [ConfigResource] = []
     package var validateOnly: Bool = false
 
     package init() {}
@@ -36,7 +36,7 @@ package struct AlterConfigsRequest: KafkaRequest {
 }
 
 package struct AlterConfigsResponse: KafkaResponse {
-    package struct Resource: KafkaStructure {
+    package struct ConfigResource: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
         package var type: Int8 = 0
@@ -53,7 +53,7 @@ package struct AlterConfigsResponse: KafkaResponse {
     }
 
     package var throttleTimeMs: Int32 = 0
-    package var resources: [Resource] = []
+    package var resources: [ConfigResource] = []
 
     package init() {}
 

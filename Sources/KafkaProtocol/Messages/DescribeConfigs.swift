@@ -6,7 +6,7 @@ package struct DescribeConfigsRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...4
     package static let firstFlexibleVersion: Int16 = 4
 
-    package struct Resource: KafkaStructure {
+    package struct ConfigResource: KafkaStructure {
         /// 2 for a topic, 4 for a broker.
         package var type: Int8 = 0
         package var name: String = ""
@@ -26,7 +26,7 @@ package struct DescribeConfigsRequest: KafkaRequest {
         }
     }
 
-    package var resources: [Resource] = []
+    package var resources: [ConfigResource] = []
     package var includeSynonyms: Bool = false
     package var includeDocumentation: Bool = false
 
@@ -84,7 +84,7 @@ package struct DescribeConfigsResponse: KafkaResponse {
         }
     }
 
-    package struct Resource: KafkaStructure {
+    package struct ConfigResource: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none
         package var errorMessage: String?
         package var type: Int8 = 0
@@ -103,7 +103,7 @@ package struct DescribeConfigsResponse: KafkaResponse {
     }
 
     package var throttleTimeMs: Int32 = 0
-    package var resources: [Resource] = []
+    package var resources: [ConfigResource] = []
 
     package init() {}
 

@@ -25,7 +25,7 @@ package struct IncrementalAlterConfigsRequest: KafkaRequest {
         }
     }
 
-    package struct Resource: KafkaStructure {
+    package struct ConfigResource: KafkaStructure {
         package var type: Int8 = 0
         package var name: String = ""
         package var configs: [Config] = []
@@ -43,7 +43,7 @@ package struct IncrementalAlterConfigsRequest: KafkaRequest {
         }
     }
 
-    package var resources: [Resource] = []
+    package var resources: [ConfigResource] = []
     package var validateOnly: Bool = false
 
     package init() {}

@@ -18,7 +18,9 @@ enum ConfigHandlers {
 
     static func describe(_ request: DescribeConfigsRequest, _ context: KafkaContext) async -> DescribeConfigsResponse {
         let calls: KafkaCalls = KafkaCalls(context, .brokers)
-        let resources: [DescribeConfigsRequest.Resource] = request.resources.withoutRepeats { "\($0.type) \($0.name)" }
+        let resources: [DescribeConfigsRequest.ConfigResource] = request.resources.withoutRepeats {
+            "\($0.type) \($0.name)"
+        }
         let topics: Result<[[UInt8]: TopicDescription], KafkaFailure> = await calls.topics(
             named: resources.filter { $0.type == topicType }.map(\.name))
         let brokers: KafkaBrokers = context.brokers
@@ -30,7 +32,7 @@ enum ConfigHandlers {
                 case brokerType: configs(ofBroker: resource.name, among: brokers, calls)
                 default: .failure(KafkaFailure(.invalidRequest, "only topics and brokers have settings"))
                 }
-            var answer: DescribeConfigsResponse.Resource = DescribeConfigsResponse.Resource()
+            var answer: DescribeConfigsResponse.ConfigResource = DescribeConfigsResponse.ConfigResource()
             (answer.type, answer.name) = (resource.type, resource.name)
             (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
             let keys: [String] = resource.keys ?? []
@@ -139,7 +141,7 @@ enum ConfigHandlers {
         let repeated: Set<[UInt8]> = alterations.repeated(\.key)
         let wanted: [Alteration] = alterations.withoutRepeats(of: \.key)
         var response: AlterConfigsResponse = AlterConfigsResponse()
-        response.resources = await calls.each(wanted) { (resource) -> AlterConfigsResponse.Resource in
+        response.resources = await calls.each(wanted) { (resource) -> AlterConfigsResponse.ConfigResource in
             var result: Result<Void, KafkaFailure> = .failure(
                 KafkaFailure(.invalidRequest, "only topics can be changed here; a node takes its settings at its start")
             )
@@ -157,7 +159,7 @@ enum ConfigHandlers {
                         resource.name, replicationFactor: 0, settings: changes, completion: completion)
                 }
             }
-            var answer: AlterConfigsResponse.Resource = AlterConfigsResponse.Resource()
+            var answer: AlterConfigsResponse.ConfigResource = AlterConfigsResponse.ConfigResource()
             (answer.type, answer.name) = (resource.type, resource.name)
             (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
             return answer

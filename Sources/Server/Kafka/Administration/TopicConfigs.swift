@@ -93,8 +93,9 @@ enum TopicConfigs {
 
 extension DescribeConfigsResponse.Config {
     init(_ name: String, _ value: String, _ type: TopicConfigs.ValueType, from source: TopicConfigs.Source) {
-        self.init()
-        (self.name, self.value, self.type, self.source) = (name, value, type.rawValue, source.rawValue)
-        isDefault = source == .builtIn
+        var config: Self = Self()
+        (config.name, config.value, config.type, config.source) = (name, value, type.rawValue, source.rawValue)
+        config.isDefault = source == .builtIn
+        self = config
     }
 }

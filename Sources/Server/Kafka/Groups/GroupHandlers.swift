@@ -97,9 +97,9 @@ extension DescribeGroupsResponse.Member {
         _ member: GroupMemberDescription, of group: GroupDescription, topicName: (UInt64) -> String?,
         isVisible: (String) -> Bool
     ) {
-        self.init()
-        (memberID, instanceID) = (member.id, member.instanceID)
-        (clientID, clientHost) = (member.clientID, member.clientHost)
+        var answer: Self = Self()
+        (answer.memberID, answer.instanceID) = (member.id, member.instanceID)
+        (answer.clientID, answer.clientHost) = (member.clientID, member.clientHost)
         var parts: [ConsumerProtocol.Partitions] = []
         if group.type != .classic {
             let topics: [UInt64: [TopicPartition]] = Dictionary(grouping: member.assignment, by: \.topic)
@@ -111,10 +111,11 @@ extension DescribeGroupsResponse.Member {
             parts = ConsumerProtocol.partitions(inAssignment: member.classicAssignment)
         }
         if group.type == .classic, (member.subscribedTopics + parts.map(\.topic)).allSatisfy(isVisible) {
-            (metadata, assignment) = (member.classicMetadata, member.classicAssignment)
+            (answer.metadata, answer.assignment) = (member.classicMetadata, member.classicAssignment)
         } else {
-            metadata = ConsumerProtocol.subscription(to: member.subscribedTopics.filter(isVisible))
-            assignment = ConsumerProtocol.assignment(of: parts.filter { isVisible($0.topic) })
+            answer.metadata = ConsumerProtocol.subscription(to: member.subscribedTopics.filter(isVisible))
+            answer.assignment = ConsumerProtocol.assignment(of: parts.filter { isVisible($0.topic) })
         }
+        self = answer
     }
 }

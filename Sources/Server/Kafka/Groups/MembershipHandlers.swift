@@ -156,32 +156,36 @@ extension ClassicJoin {
         if memberID.isEmpty {
             memberID = (instanceID ?? clientID).cut(to: 200) + "-" + String(UInt128.random(in: 0 ... .max), radix: 16)
         }
-        self.init(
+        var join: ClassicJoin = ClassicJoin(
             group: request.groupID, memberID: memberID, isNew: request.memberID.isEmpty,
             protocolType: request.protocolType,
             protocols: request.protocols.map { ClassicProtocol(name: $0.name, metadata: $0.metadata) })
-        self.instanceID = instanceID
-        self.clientID = clientID.cut(to: GroupLimits().nameBytesMax)
-        clientHost = host
-        sessionTimeoutMs = UInt32(clamping: request.sessionTimeoutMs)
+        join.instanceID = instanceID
+        join.clientID = clientID.cut(to: GroupLimits().nameBytesMax)
+        join.clientHost = host
+        join.sessionTimeoutMs = UInt32(clamping: request.sessionTimeoutMs)
         // Version 0 has one time-out for both.
-        rebalanceTimeoutMs = request.rebalanceTimeoutMs < 0 ? sessionTimeoutMs : UInt32(request.rebalanceTimeoutMs)
+        join.rebalanceTimeoutMs = UInt32(exactly: request.rebalanceTimeoutMs) ?? join.sessionTimeoutMs
+        self = join
     }
 }
 
 extension JoinGroupResponse {
     init(_ joined: ClassicJoined, protocolType: String, version: Int16) {
-        self.init()
-        (generationID, memberID, leader) = (joined.generation, joined.memberID, joined.leader)
-        (self.protocolType, protocolName) = (protocolType, joined.protocolName)
+        var response: JoinGroupResponse = JoinGroupResponse()
+        (response.generationID, response.memberID) = (joined.generation, joined.memberID)
+        (response.protocolType, response.protocolName) = (protocolType, joined.protocolName)
         let keepsOwn: Bool = joined.keepsAssignments && joined.leader == joined.memberID
-        // An older client would compute assignments that nobody gets, so it is told that it does not lead (KIP-814).
-        guard !keepsOwn || version >= 9 else {
-            leader += "-before"
-            return
+        if keepsOwn, version < 9 {
+            // An older client would compute assignments that nobody gets, so it is told that it does not lead.
+            response.leader = joined.leader + "-before"
+        } else {
+            (response.leader, response.skipAssignment) = (joined.leader, keepsOwn)
+            response.members = joined.members.map {
+                Member(memberID: $0.id, instanceID: $0.instanceID, metadata: $0.metadata)
+            }
         }
-        skipAssignment = keepsOwn
-        members = joined.members.map { Member(memberID: $0.id, instanceID: $0.instanceID, metadata: $0.metadata) }
+        self = response
     }
 }
 
