@@ -44,6 +44,12 @@ struct IngestPlan: Sendable {
             completion: completion)
     }
 
+    func batchProducer(
+        _ client: StrataClient, _ partition: UInt32, completion: @escaping BatchCompletion
+    ) -> any BatchProducer {
+        producer(client, partition) { completion($0, $1.map(\.baseOffset)) }
+    }
+
     func codec(_ partition: UInt32) -> IngestCodec {
         IngestCodec(
             seed: seed, partition: partition, recordBytes: recordBytes, recordsPerBatch: recordsPerBatch,
@@ -77,13 +83,13 @@ private final class IngestPartition: Sendable {
         state.withLock { $0.sentAt[batch] = now }
     }
 
-    func completed(_ batch: UInt64, _ result: Result<BatchReceipt, ClientError>) {
+    func completed(_ batch: UInt64, _ result: Result<UInt64, ClientError>) {
         let now = MonotonicClock.now()
         state.withLock { state in
             let sent = state.sentAt.removeValue(forKey: batch) ?? now
             switch result {
-            case .success(let receipt):
-                state.ledger.acknowledge(batch: batch, baseOffset: receipt.baseOffset)
+            case .success(let baseOffset):
+                state.ledger.acknowledge(batch: batch, baseOffset: baseOffset)
                 live.add(ok: recordsPerBatch)
                 live.record(now - sent)
                 if state.service.record(from: sent, to: now, in: window) { state.counts.ok += recordsPerBatch }
@@ -116,7 +122,7 @@ package enum IngestScenario {
         try await withStrataClient(plan.endpoints) { client in
             try await createTopic(
                 plan.topic, partitions: plan.partitions, replicas: plan.replicas, settings: plan.settings, client)
-            return try await load(plan, client, live)
+            return try await load(plan, live) { plan.batchProducer(client, $0, completion: $1) }
         }
     }
 
@@ -157,8 +163,11 @@ package enum IngestScenario {
             "not every partition of \(topic) has a leader after \(NumberText.fixed(leadersSeconds, 0)) s")
     }
 
-    private static func load(
-        _ plan: IngestPlan, _ client: StrataClient, _ live: LiveCounters
+    /// Runs the load on a topic that exists.
+    /// - Parameter makeProducer: of a partition.
+    static func load(
+        _ plan: IngestPlan, _ live: LiveCounters,
+        _ makeProducer: (UInt32, @escaping BatchCompletion) -> any BatchProducer
     ) async throws -> IngestOutcome {
         let start = MonotonicClock.now() + UInt64(plan.warmupSeconds * 1e9)
         let window = start..<start + UInt64(plan.windowSeconds * 1e9)
@@ -168,7 +177,7 @@ package enum IngestScenario {
         await withTaskGroup(of: Void.self) { group in
             for (number, partition) in partitions.enumerated() {
                 let codec = plan.codec(UInt32(number))
-                let producer = plan.producer(client, UInt32(number)) { partition.completed($0, $1) }
+                let producer = makeProducer(UInt32(number)) { partition.completed($0, $1) }
                 group.addTask { await producer.run() }
                 group.addTask { await send(producer, partition, codec, plan, until: window.upperBound) }
             }
@@ -179,7 +188,7 @@ package enum IngestScenario {
     }
 
     private static func send(
-        _ producer: PartitionProducer, _ partition: IngestPartition, _ codec: IngestCodec, _ plan: IngestPlan,
+        _ producer: any BatchProducer, _ partition: IngestPartition, _ codec: IngestCodec, _ plan: IngestPlan,
         until end: UInt64
     ) async {
         var batch: UInt64 = 0
@@ -191,13 +200,13 @@ package enum IngestScenario {
             do {
                 try await producer.send(bytes, id: batch)
             } catch {
-                partition.completed(batch, .failure(error))
+                partition.completed(batch, .failure(error as? ClientError ?? ClientError(.unknown, "\(error)")))
                 break
             }
             batch += 1
             if plan.pause > .zero { try? await Task.sleep(for: plan.pause) }
         }
-        producer.finish()
+        await producer.finish()
     }
 
     private static func show(

@@ -18,17 +18,25 @@ enum IngestVerification {
         var result = result
         do {
             try await IngestScenario.waitForLeaders(plan.topic, partitions: plan.partitions, client)
-            for (number, ledger) in ledgers.enumerated() {
-                try Interruption.check()
-                let found = try await read(plan, UInt32(number), client, live)
-                judge(found, ledger, plan, partition: number, into: &result)
-            }
+            try await check(plan, ledgers: ledgers, in: client, live, into: &result)
         } catch {
             await client.close()
             throw error
         }
         await client.close()
         return result
+    }
+
+    /// The same by any client, for a topic whose partitions have leaders.
+    static func check(
+        _ plan: IngestPlan, ledgers: [IngestLedger], in source: some BatchSource, _ live: LiveCounters,
+        into result: inout VerificationResult
+    ) async throws {
+        for (number, ledger) in ledgers.enumerated() {
+            try Interruption.check()
+            let found = try await read(plan, UInt32(number), source, live)
+            judge(found, ledger, plan, partition: number, into: &result)
+        }
     }
 
     private struct Found {
@@ -38,14 +46,14 @@ enum IngestVerification {
     }
 
     private static func read(
-        _ plan: IngestPlan, _ partition: UInt32, _ client: StrataClient, _ live: LiveCounters
+        _ plan: IngestPlan, _ partition: UInt32, _ source: some BatchSource, _ live: LiveCounters
     ) async throws -> Found {
         let codec = plan.codec(partition)
         let found = Mutex(Found())
-        try await client.consumeBatches(topic: plan.topic, partition: partition, from: .earliest) { message in
+        try await source.readBatches(topic: plan.topic, partition: partition) { bytes in
             try Interruption.check()
             var next: UInt64 = 0
-            for view in try RecordBatchView.batches(in: message.bytes) {
+            for view in try RecordBatchView.batches(in: bytes) {
                 let offset = UInt64(bitPattern: view.baseOffset)
                 next = view.endOffset
                 found.withLock { found in

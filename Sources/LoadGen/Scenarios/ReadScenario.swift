@@ -69,21 +69,20 @@ enum ReadScenario {
         let records = Atomic<UInt64>(0)
     }
 
-    private static func readBatches(
-        _ plan: ReadScenarioPlan, _ client: StrataClient, until end: UInt64, _ live: LiveCounters
+    static func readBatches(
+        _ plan: ReadScenarioPlan, _ source: some BatchSource, until end: UInt64, _ live: LiveCounters
     ) async throws -> UInt64 {
         let count = RecordCount()
         try await withThrowingDiscardingTaskGroup { group in
             for partition in 0..<plan.partitions {
                 group.addTask {
-                    try await client.consumeBatches(topic: plan.topic, partition: partition, from: .earliest) {
-                        message in
-                        let batches = try RecordBatchView.batches(in: message.bytes)
+                    try await source.readBatches(topic: plan.topic, partition: partition) { bytes in
+                        let batches = try RecordBatchView.batches(in: bytes)
                         let records = batches.reduce(UInt64(0)) { $0 + UInt64($1.count) }
                         count.records.add(records, ordering: .relaxed)
                         live.add(ok: records)
                         if MonotonicClock.now() >= end || Interruption.isRequested { return nil }
-                        return batches.last?.endOffset ?? message.startOffset
+                        return batches.last?.endOffset
                     }
                 }
             }
