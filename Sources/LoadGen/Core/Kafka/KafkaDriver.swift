@@ -1,0 +1,237 @@
+// LoadGen's client of Kafka's protocol, for Strata, Kafka and Redpanda: finds leaders, makes and removes topics, and
+// reads raw batches. Each reader and each producer has a connection of its own, because a broker serves the requests of
+// one connection in turn.
+import KafkaProtocol
+import NIOCore
+
+/// The brokers of one cluster.
+package struct KafkaDriver: BatchSource {
+    private let bootstrap: [SocketAddress]
+    private let access: ClusterAccess
+
+    /// The time-out in requests, and how long an operation is repeated while it finds no leader.
+    static let timeoutMs: Int32 = 30_000
+    /// As much as Strata's gRPC stream sends in one message, and as Kafka's clients ask of one partition.
+    private static let fetchBytes: Int32 = 1024 * 1024
+    private static let replicasUsual: Int = 3
+
+    package init(bootstrap: [SocketAddress], access: ClusterAccess) {
+        self.bootstrap = bootstrap
+        self.access = access
+    }
+
+    /// Asks the first broker that answers.
+    private func metadata(_ topics: [String]) async throws -> MetadataResponse {
+        var request: MetadataRequest = MetadataRequest()
+        request.topics = topics.map { MetadataRequest.Topic(name: $0) }
+        request.allowAutoTopicCreation = false
+        var failure: any Error = LoadGenError.usage("no broker's address is given")
+        for address in bootstrap.shuffled() {
+            do { return try await ask(request, at: address) } catch { failure = error }
+        }
+        throw failure
+    }
+
+    private func ask<Request: KafkaRequest>(
+        _ request: Request, at address: SocketAddress
+    ) async throws -> Request.Response {
+        let connection: KafkaConnection = try await KafkaConnection(to: address, access: access)
+        defer { connection.close() }
+        return try await connection.ask(request)
+    }
+
+    private static func address(of broker: Int32, in metadata: MetadataResponse) throws -> SocketAddress {
+        guard let found: MetadataResponse.Broker = metadata.brokers.first(where: { $0.nodeID == broker }),
+            let port: UInt16 = UInt16(exactly: found.port)
+        else { throw LoadGenError.cluster("no broker is known to lead") }
+        return try SocketAddress(host: found.host, port: port)
+    }
+
+    /// Repeats `attempt` until it succeeds, fails with `usage` or `failed`, or the time is up.
+    private func retrying<Value>(_ what: String, _ attempt: () async throws -> Value) async throws -> Value {
+        let deadline: ContinuousClock.Instant = .now + .milliseconds(Self.timeoutMs)
+        while true {
+            do {
+                return try await attempt()
+            } catch let error as LoadGenError where !error.isTransient {
+                throw error
+            } catch {
+                guard .now < deadline else { throw LoadGenError.cluster("could not \(what): \(error)") }
+                try Interruption.check()
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
+    }
+
+    /// Throws what `retrying` repeats if another leader may help.
+    private static func check(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) throws {
+        guard code != .none else { return }
+        guard code.asksForAnotherLeader || code == .requestTimedOut else {
+            throw LoadGenError.failed("could not \(what): \(code.text(message))")
+        }
+        throw LoadGenError.cluster(code.text(message))
+    }
+
+    /// Returns a connection to a partition's leader, and the first offset that the leader has.
+    func leader(_ topic: String, _ partition: UInt32) async throws -> (connection: KafkaConnection, first: Int64) {
+        let what: String = "find the leader of \(topic)-\(partition)"
+        var request: ListOffsetsRequest = ListOffsetsRequest()
+        request.topics = [ListOffsetsRequest.Topic()]
+        request.topics[0].name = topic
+        request.topics[0].partitions = [ListOffsetsRequest.Partition()]
+        request.topics[0].partitions[0].index = Int32(clamping: partition)
+        request.topics[0].partitions[0].timestamp = ListOffsetsRequest.earliest
+        return try await retrying(what) {
+            let known: MetadataResponse = try await metadata([topic])
+            try Self.check(known.topics.first?.errorCode ?? .unknownTopicOrPartition, what)
+            let leader: Int32 = known.topics.first?.partitions.first { $0.index == partition }?.leaderID ?? -1
+            let connection: KafkaConnection = try await KafkaConnection(
+                to: try Self.address(of: leader, in: known), access: access)
+            do {
+                let found: ListOffsetsResponse.Partition? = try await connection.ask(request).topics.first?
+                    .partitions.first
+                try Self.check(found?.errorCode ?? .unknownServerError, what)
+                return (connection, found?.offset ?? 0)
+            } catch {
+                connection.close()
+                throw error
+            }
+        }
+    }
+
+    private func askController<Request: KafkaRequest>(_ request: Request) async throws -> Request.Response {
+        let known: MetadataResponse = try await metadata([])
+        return try await ask(request, at: try Self.address(of: known.controllerID, in: known))
+    }
+
+    /// Makes a topic, runs `body` once each partition has a leader, and removes the topic.
+    /// - Parameters:
+    ///   - topic: a name that nobody else uses.
+    ///   - brokers: the size of the cluster, if the caller knows it. The topic has that many replicas, at most three.
+    package func withTopic<Value>(
+        _ topic: String, partitions: UInt32, brokers: Int?, settings: [String: String],
+        _ body: () async throws -> Value
+    ) async throws -> Value {
+        var request: CreateTopicsRequest = CreateTopicsRequest()
+        request.timeoutMs = Self.timeoutMs
+        request.topics = [CreateTopicsRequest.Topic()]
+        request.topics[0].name = topic
+        request.topics[0].partitions = Int32(clamping: partitions)
+        let brokers: Int = if let brokers { brokers } else { try await metadata([]).brokers.count }
+        request.topics[0].replicationFactor = Int16(min(brokers, Self.replicasUsual))
+        request.topics[0].configs = settings.map { CreateTopicsRequest.Config(name: $0.key, value: $0.value) }
+        var isRepeated: Bool = false
+        try await retrying("create \(topic)") {
+            defer { isRepeated = true }
+            let found: CreateTopicsResponse.Topic? = try await askController(request).topics.first
+            if isRepeated, found?.errorCode == .topicAlreadyExists { return }
+            try Self.check(found?.errorCode ?? .unknownServerError, "create \(topic)", found?.errorMessage)
+        }
+        let result: Result<Value, any Error>
+        do {
+            for partition in 0..<partitions { try await leader(topic, partition).connection.close() }
+            result = .success(try await body())
+        } catch {
+            result = .failure(error)
+        }
+        do { try await remove(topic) } catch { StandardError.write("remove the topic \(topic) by hand: \(error)\n") }
+        return try result.get()
+    }
+
+    private func remove(_ topic: String) async throws {
+        var request: DeleteTopicsRequest = DeleteTopicsRequest()
+        request.timeoutMs = Self.timeoutMs
+        request.names = [topic]
+        request.topics = [DeleteTopicsRequest.Topic(name: topic, id: .zero)]
+        try await retrying("remove \(topic)") {
+            let found: DeleteTopicsResponse.Topic? = try await askController(request).topics.first
+            if found?.errorCode == .unknownTopicOrPartition { return }
+            try Self.check(found?.errorCode ?? .unknownServerError, "remove \(topic)", found?.errorMessage)
+        }
+    }
+
+    package func readBatches(
+        topic: String, partition: UInt32, _ body: @escaping @Sendable ([UInt8]) throws -> UInt64?
+    ) async throws {
+        let what: String = "read \(topic)-\(partition)"
+        var position: Int64?
+        // Each attempt that gets further has the whole time-out again.
+        var isAtEnd: Bool = false
+        while !isAtEnd {
+            isAtEnd = try await retrying(what) {
+                let (connection, first): (KafkaConnection, Int64) = try await leader(topic, partition)
+                defer { connection.close() }
+                let begin: Int64 = position ?? first
+                var offset: Int64 = begin
+                defer { position = offset }
+                do {
+                    try await read(topic, partition, from: &offset, on: connection, body)
+                    return true
+                } catch let error as LoadGenError where error.isTransient && offset > begin {
+                    return false
+                }
+            }
+        }
+    }
+
+    /// Like Kafka's own consumers, it sends the next fetch before `body` looks at the last one's batches.
+    private func read(
+        _ topic: String, _ partition: UInt32, from offset: inout Int64, on connection: KafkaConnection,
+        _ body: ([UInt8]) throws -> UInt64?
+    ) async throws {
+        let what: String = "read \(topic)-\(partition)"
+        var request: FetchRequest = FetchRequest()
+        request.minBytes = 1
+        request.maxBytes = Self.fetchBytes
+        request.topics = [FetchRequest.Topic()]
+        request.topics[0].name = topic
+        request.topics[0].partitions = [FetchRequest.Partition()]
+        request.topics[0].partitions[0].index = Int32(clamping: partition)
+        request.topics[0].partitions[0].maxBytes = Self.fetchBytes
+        func fetch(_ offset: Int64) throws -> EventLoopFuture<FetchResponse> {
+            request.topics[0].partitions[0].fetchOffset = offset
+            return try connection.send(request)
+        }
+        var next: EventLoopFuture<FetchResponse>? = try fetch(offset)
+        while let answer: FetchResponse = try await next?.get() {
+            try Self.check(answer.errorCode, what)
+            guard let found: FetchResponse.Partition = answer.topics.first?.partitions.first else {
+                // A broker answers so while it throttles a client.
+                try await Task.sleep(for: .milliseconds(min(max(answer.throttleTimeMs, 0), Self.timeoutMs)))
+                throw LoadGenError.cluster("the broker's answers are empty")
+            }
+            try Self.check(found.errorCode, what)
+            guard offset < found.highWatermark else { return }
+            guard let (bytes, end) = Self.wholeBatches(found.records), end > offset else {
+                throw LoadGenError.cluster("the broker sends no batch at offset \(offset)")
+            }
+            next = end < found.highWatermark ? try fetch(end) : nil
+            offset = end
+            do {
+                guard try body(bytes) != nil else { return }
+            } catch {
+                throw error as? LoadGenError ?? LoadGenError.failed("could not \(what): \(error)")
+            }
+        }
+    }
+
+    /// Drops the cut batch with which a broker may fill an answer.
+    /// - Returns: the whole batches and the offset behind them; nil if there is none.
+    package static func wholeBatches(_ records: [UInt8]) -> (bytes: [UInt8], end: Int64)? {
+        // A batch begins with its base offset (8 bytes) and the length of the rest (4). See Formats/record-batch.md.
+        let (lengthAt, restAt, lastDeltaAt, headerBytes): (Int, Int, Int, Int) = (8, 12, 23, 61)
+        func number(_ at: Int, bytes: Int) -> Int64 { records[at..<at + bytes].reduce(0) { $0 << 8 | Int64($1) } }
+        var (count, end): (Int, Int64) = (0, 0)
+        while records.count - count >= headerBytes {
+            let size: Int = restAt + Int(number(count + lengthAt, bytes: 4))
+            guard size >= headerBytes, size <= records.count - count else { break }
+            end = number(count, bytes: 8) &+ number(count + lastDeltaAt, bytes: 4) &+ 1
+            count += size
+        }
+        return count == 0 ? nil : (count == records.count ? records : Array(records[..<count]), end)
+    }
+}
+
+extension LoadGenError {
+    fileprivate var isTransient: Bool { if case .cluster = self { true } else { false } }
+}
