@@ -1,0 +1,71 @@
+"""What Strata does not offer is declined so that a client goes on or shows a clear error."""
+import confluent_kafka
+import confluent_kafka.admin
+from secured_cluster import WAIT_SECONDS
+from security_checks.part import Part
+
+from . import messages
+from .stage import Stage, side_by_side
+from .wire import RETRIABLE, Wire, codes
+
+INVALID_CONFIG, FETCH_SESSION_ID_NOT_FOUND = 40, 70
+
+
+def declined(part: Part) -> None:
+    """SCRAM is in the part `security`."""
+    with part.cluster(1, tls="off") as cluster:
+        stage = Stage(cluster)
+        stage.command("produce", "--topic", "plain", "--message", "one")
+        side_by_side(part, [(check, stage) for check in (transactions, compaction, fetch_sessions, acls)])
+
+
+def transactions(part: Part, stage: Stage) -> None:
+    try:
+        confluent_kafka.Producer(stage.settings.confluent | {"transactional.id": "pay"}).init_transactions(WAIT_SECONDS)
+        part.check("a transactional producer is refused", False)
+    except confluent_kafka.KafkaException as error:
+        part.check("a transactional producer is refused for good", error.args[0].fatal(), error)
+    with Wire(stage.node) as wire:
+        found = codes(wire.settle(messages.init_producer("pay")))
+        part.check("a transactional id gets no producer id", found - RETRIABLE, found)
+        producer = wire.must(messages.init_producer())
+        batch = messages.batch(b"two", producer=(producer.producer_id, producer.producer_epoch, 0),
+                               is_transactional=True)
+        found = codes(wire.settle(messages.produce("plain", batch)))
+        part.check("a transaction's batch is refused", found - RETRIABLE, found)
+        read = wire.must(messages.fetch("plain", isolation_level=1)).responses[0].partitions[0]
+        part.check("read_committed reads all", read.last_stable_offset == read.high_watermark == 1 and read.records,
+                   read)
+
+
+def compaction(part: Part, stage: Stage) -> None:
+    with Wire(stage.node) as wire:
+        for policy in ("compact", "compact,delete"):
+            for message in (messages.create_topic("compacted", settings={"cleanup.policy": policy}),
+                            messages.change_setting("plain", "cleanup.policy", policy)):
+                answer = wire.settle(message)
+                part.check(f"{message.api} refuses cleanup.policy={policy} and says why",
+                           codes(answer) == {INVALID_CONFIG} and "compact" in str(answer).replace("compacted'", ""),
+                           answer)
+        part.check("no compacted topic exists", "compacted" not in stage.command("topics", "list"))
+        answer = wire.settle(messages.create_topic("deleting", settings={"cleanup.policy": "delete"}))
+        part.check("cleanup.policy=delete is accepted", not codes(answer), answer)
+
+
+def fetch_sessions(part: Part, stage: Stage) -> None:
+    with Wire(stage.node) as wire:
+        answer = wire.must(messages.fetch("plain", session_id=0, session_epoch=0))
+        part.check("a fetch that asks for a session is served without", answer.session_id == 0
+                   and messages.batches(answer))
+        answer = wire.ask(messages.fetch("plain", session_id=7, session_epoch=1))
+        part.check("an unknown session is refused", answer.error_code == FETCH_SESSION_ID_NOT_FOUND, answer)
+
+
+def acls(part: Part, stage: Stage) -> None:
+    """An example of the APIs that are not advertised."""
+    kinds = confluent_kafka.admin
+    client = kinds.AdminClient(stage.settings.confluent)
+    everything = kinds.AclBindingFilter(kinds.ResourceType.ANY, None, kinds.ResourcePatternType.ANY, None, None,
+                                        kinds.AclOperation.ANY, kinds.AclPermissionType.ANY)
+    error = client.describe_acls(everything).exception(WAIT_SECONDS)
+    part.check("ACLs are said to be unsupported", "not supported" in str(error), error)

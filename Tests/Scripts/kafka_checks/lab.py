@@ -1,0 +1,27 @@
+"""`LoadGen kafka` measures and verifies by Kafka's protocol: beside gRPC, and beside brokers that run already."""
+import pathlib
+import subprocess
+import tempfile
+
+from secured_cluster import PASSWORD, WAIT_SECONDS
+from security_checks.part import Part
+
+from .stage import Stage
+
+
+def measures(part: Part, case: str, *words: object) -> None:
+    loadgen = pathlib.Path(part.server).resolve().with_name("LoadGen")
+    with tempfile.TemporaryDirectory() as folder:
+        done = subprocess.run([loadgen, "kafka", "--debug-ok", "--partitions", "2", "--blocks", "2", *map(str, words)],
+                              cwd=folder, capture_output=True, text=True, timeout=6 * WAIT_SECONDS)
+    part.check(f"LoadGen measures {case}", done.returncode == 0 and "raw reads" in done.stdout, done.stderr[-400:])
+
+
+def lab(part: Part) -> None:
+    part.step(measures, "gRPC and Kafka")
+    with part.cluster(3) as cluster:
+        stage = Stage(cluster)
+        measures(part, "brokers with TLS and SASL", "--nodes", 1, "--brokers", stage.node.address("grpc"),
+                 "--setting", "retention.ms=3600000", "--ca-file", cluster.authority, "--user", "admin",
+                 "--password-file", cluster.secret_file(PASSWORD))
+        part.eventually("LoadGen removes its topics", lambda: "loadgen-" not in stage.command("topics", "list"))

@@ -1,0 +1,163 @@
+"""A small valid request of each API. Where versions name a thing in different fields, it is in all of them."""
+import time
+from collections.abc import Iterable
+from typing import Any
+
+from kafka.protocol.consumer import ConsumerProtocolSubscription
+from kafka.record.default_records import DefaultRecordBatchBuilder
+from kafka.record.memory_records import MemoryRecords
+from kafka.record.util import calc_crc32c
+
+from .wire import Message
+
+TIMEOUT_MS: int = 30_000
+LATEST, EARLIEST = -1, -2
+TOPIC_RESOURCE: int = 2
+
+
+def batch(*values: bytes, times: Iterable[int] = (), producer: tuple[int, int, int] = (-1, -1, -1),
+          is_transactional: bool = False, codec: int = 0) -> bytes:
+    """`producer` is the id, the epoch and the first sequence number."""
+    builder = DefaultRecordBatchBuilder(2, codec, is_transactional, *producer, batch_size=1 << 30)
+    stamps = list(times) or [int(time.time() * 1000)] * len(values)
+    for offset, (value, stamp) in enumerate(zip(values, stamps, strict=True)):
+        builder.append(offset, stamp, b"key", value, [])
+    return bytes(builder.build())
+
+
+def resealed(changed: bytes) -> bytes:
+    """A batch with the checksum that fits its changed bytes."""
+    return changed[:17] + calc_crc32c(changed[21:]).to_bytes(4, "big") + changed[21:]
+
+
+def batches(fetched: Any) -> list[Any]:
+    """The record batches in the answer to `fetch`."""
+    stored = MemoryRecords(bytes(fetched.responses[0].partitions[0].records or b""))
+    return list(iter(stored.next_batch, None))
+
+
+def metadata(topics: list[str] | None, create: bool = False) -> Message:
+    named = None if topics is None else [{"name": name} for name in topics]
+    return Message("Metadata", {"topics": named, "allow_auto_topic_creation": create})
+
+
+def produce(topic: str, records: bytes, acks: int = -1, partition: int = 0) -> Message:
+    data = [{"name": topic, "partition_data": [{"index": partition, "records": records}]}]
+    return Message("Produce", {"transactional_id": None, "acks": acks, "timeout_ms": TIMEOUT_MS, "topic_data": data})
+
+
+def fetch(topic: str, offset: int = 0, partitions: Iterable[int] = (0,), bytes_max: int = 4 << 20,
+          **fields: int) -> Message:
+    wanted = [{"partition": each, "fetch_offset": offset, "partition_max_bytes": bytes_max} for each in partitions]
+    return Message("Fetch", {"replica_id": -1, "max_wait_ms": 0, "min_bytes": 1, "max_bytes": bytes_max,
+                             "topics": [{"topic": topic, "partitions": wanted}], **fields})
+
+
+def list_offsets(topic: str, timestamp: int = LATEST) -> Message:
+    wanted = [{"name": topic, "partitions": [{"partition_index": 0, "timestamp": timestamp}]}]
+    return Message("ListOffsets", {"replica_id": -1, "topics": wanted})
+
+
+def epoch_end(topic: str, epoch: int) -> Message:
+    wanted = [{"topic": topic, "partitions": [{"partition": 0, "leader_epoch": epoch}]}]
+    return Message("OffsetForLeaderEpoch", {"replica_id": -1, "topics": wanted})
+
+
+def init_producer(transaction: str | None = None) -> Message:
+    return Message("InitProducerId", {"transactional_id": transaction, "transaction_timeout_ms": TIMEOUT_MS})
+
+
+def find_coordinator(group: str) -> Message:
+    return Message("FindCoordinator", {"key": group, "coordinator_keys": [group]})
+
+
+def join(group: str, topic: str, member: str = "") -> Message:
+    subscription = bytes(ConsumerProtocolSubscription(version=0, topics=[topic], user_data=b"").encode())
+    return Message("JoinGroup", {
+        "group_id": group, "session_timeout_ms": TIMEOUT_MS, "rebalance_timeout_ms": TIMEOUT_MS, "member_id": member,
+        "protocol_type": "consumer", "protocols": [{"name": "range", "metadata": subscription}]})
+
+
+def sync(group: str, member: str, generation: int, assignment: bytes = b"") -> Message:
+    return Message("SyncGroup", {
+        "group_id": group, "generation_id": generation, "member_id": member, "protocol_type": "consumer",
+        "protocol_name": "range", "assignments": [{"member_id": member, "assignment": assignment}]})
+
+
+def heartbeat(group: str, member: str, generation: int) -> Message:
+    return Message("Heartbeat", {"group_id": group, "generation_id": generation, "member_id": member})
+
+
+def leave(group: str, member: str) -> Message:
+    return Message("LeaveGroup", {"group_id": group, "member_id": member, "members": [{"member_id": member}]})
+
+
+def commit(group: str, topic: str, offset: int = 0, note: str = "") -> Message:
+    offsets = [{"partition_index": 0, "committed_offset": offset, "committed_metadata": note}]
+    return Message("OffsetCommit", {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": "",
+                                    "topics": [{"name": topic, "partitions": offsets}]})
+
+
+def committed(group: str, topic: str | None) -> Message:
+    """Without a topic it asks for all."""
+    topics = [{"name": topic, "partition_indexes": [0]}] if topic else None
+    return Message("OffsetFetch",
+                   {"group_id": group, "topics": topics, "groups": [{"group_id": group, "topics": topics}]})
+
+
+def delete_offsets(group: str, topic: str) -> Message:
+    return Message("OffsetDelete",
+                   {"group_id": group, "topics": [{"name": topic, "partitions": [{"partition_index": 0}]}]})
+
+
+def list_groups() -> Message:
+    return Message("ListGroups", {})
+
+
+def describe_group(group: str) -> Message:
+    return Message("DescribeGroups", {"groups": [group]})
+
+
+def delete_group(group: str) -> Message:
+    return Message("DeleteGroups", {"groups_names": [group]})
+
+
+def create_topic(topic: str, partitions: int = 1, settings: dict[str, str] | None = None) -> Message:
+    configs = [{"name": name, "value": value} for name, value in (settings or {}).items()]
+    return Message("CreateTopics", {"timeout_ms": TIMEOUT_MS, "topics": [
+        {"name": topic, "num_partitions": partitions, "replication_factor": -1, "configs": configs}]})
+
+
+def delete_topic(topic: str) -> Message:
+    return Message("DeleteTopics", {"topics": [{"name": topic}], "topic_names": [topic], "timeout_ms": TIMEOUT_MS})
+
+
+def add_partitions(topic: str, count: int) -> Message:
+    return Message("CreatePartitions", {"topics": [{"name": topic, "count": count, "assignments": None}],
+                                        "timeout_ms": TIMEOUT_MS})
+
+
+def delete_records(topic: str, before: int) -> Message:
+    return Message("DeleteRecords",
+                   {"topics": [{"name": topic, "partitions": [{"partition_index": 0, "offset": before}]}],
+                                     "timeout_ms": TIMEOUT_MS})
+
+
+def describe_settings(topic: str) -> Message:
+    return Message("DescribeConfigs", {"resources": [
+        {"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configuration_keys": None}]})
+
+
+def change_setting(topic: str, name: str, value: str) -> Message:
+    return Message("IncrementalAlterConfigs", {"resources": [{
+        "resource_type": TOPIC_RESOURCE, "resource_name": topic,
+        "configs": [{"name": name, "config_operation": 0, "value": value}]}]})
+
+
+def replace_settings(topic: str, name: str, value: str) -> Message:
+    return Message("AlterConfigs", {"resources": [
+        {"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configs": [{"name": name, "value": value}]}]})
+
+
+def describe_cluster() -> Message:
+    return Message("DescribeCluster", {})
