@@ -4,6 +4,7 @@ Where an allowed request would disturb later cases, it names something that does
 """
 from secured_cluster import PASSWORD, dev_certs
 
+from . import kafka_requests as kafka
 from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, Caller, Command, Curl, Pipelined, Redis, add_topic,
                       reads, writes)
 
@@ -11,6 +12,7 @@ USERS = {
     "reader": ["read:key:app/*", "read:key:exact", "read:topic:orders", "read:group:billing"],
     "writer": ["write:key:app/*", "write:key:exact", "write:topic:orders"],
     "owner": ["manage:topic:orders*", "manage:group:billing"],
+    "cleaner": ["manage:group:archive", "read:topic:ledger"],
     "watcher": ["read:cluster"],
     "operator": ["manage:cluster"],
     "registrar": ["manage:users"],
@@ -32,26 +34,27 @@ def increments(key):
 def consumes(topic):
     return [RPC("LogBroker.Consume", topic=topic), RPC("LogBroker.ConsumeBatches", topic=topic),
             RPC("Admin.PreviewRecords", topic=topic), Curl("GET", f"/console/records?topic={topic}"),
-            Command("consume", "--topic", topic, "--from-beginning", "--exit-at-end")]
+            Command("consume", "--topic", topic, "--from-beginning", "--exit-at-end"), *kafka.consumes(topic)]
 
 
 def produces(topic):
     batch = {"topic": topic, "records": [{"value": b"1"}]}
     return [RPC("LogBroker.Produce", **batch), RPC("LogBroker.ProduceStream", **batch),
-            Command("produce", "--topic", topic, "--message", "1")]
+            Command("produce", "--topic", topic, "--message", "1"), *kafka.produces(topic)]
 
 
 def manages(topic):
     return [RPC("LogBroker.CreateTopic", name=topic, partitions=1), Curl("POST", "/console/topics", {"name": topic}),
             Command("topics", "create", topic), RPC("Admin.AddPartitions", name=topic, count=2),
             RPC("Admin.ChangeTopic", name=topic, settings={"retention.ms": "9000000"}),
-            RPC("Admin.DeleteRecords", topic=topic), RPC("Admin.DeleteTopic", name=topic)]
+            RPC("Admin.DeleteRecords", topic=topic), RPC("Admin.DeleteTopic", name=topic), *kafka.manages(topic)]
 
 
 def joins(group, topic):
     commit = {"group": group, "member_epoch": -1, "offsets": [{"topic": topic}]}
     return [RPC("ConsumerGroups.CommitOffsets", **commit), RPC("ConsumerGroups.CommitMany", commits=[commit]),
-            RPC("ConsumerGroups.Heartbeat", group=group, member_id="m", subscribed_topics={"names": [topic]})]
+            RPC("ConsumerGroups.Heartbeat", group=group, member_id="m", subscribed_topics={"names": [topic]}),
+            *kafka.joins(group, topic)]
 
 
 def on_group(group, *methods):
@@ -59,8 +62,9 @@ def on_group(group, *methods):
 
 
 TOPIC_LISTS = [RPC("LogBroker.ListTopics"), RPC("LogBroker.FetchMetadata"), Curl("GET", "/console/topics"),
-               Command("topics", "list")]
-GROUP_LISTS = [RPC("ConsumerGroups.ListGroups"), Curl("GET", "/console/groups"), Command("groups", "list")]
+               Command("topics", "list"), kafka.TOPIC_LIST]
+GROUP_LISTS = [RPC("ConsumerGroups.ListGroups"), Curl("GET", "/console/groups"), Command("groups", "list"),
+               kafka.GROUP_LIST]
 
 # The operation, the users besides the administrator who may do it, and its requests.
 CASES = [
@@ -75,21 +79,27 @@ CASES = [
                                 RPC("KeyValue.CloseSession", client=1)]),
     ("consume", "reader", consumes("orders")),
     ("consume another topic", "", consumes("salaries")),
-    ("produce", "writer", produces("orders") + [RPC("LogBroker.InitProducer")]),
+    ("produce", "writer", produces("orders") + [RPC("LogBroker.InitProducer"), kafka.INIT_PRODUCER]),
     ("produce to another topic", "", produces("salaries")),
     ("manage a topic", "owner", manages("orders2")),
     ("manage another topic", "", manages("order")),
     ("ask whether a topic exists", "", [RPC("LogBroker.FetchMetadata", topics=[name]) for name in ("salaries", "no")]),
-    ("manage a group", "owner", on_group("billing", "ResetOffsets", "DeleteGroup")),
-    ("be a member", "reader", joins("billing", "orders") + on_group("billing", "LeaveGroup")),
+    ("describe a topic", "reader writer owner", kafka.describes("orders")),
+    ("describe another topic", "", kafka.describes("salaries") + kafka.describes("no")),
+    ("manage a group", "owner", on_group("billing", "ResetOffsets", "DeleteGroup") + kafka.deletes_group("billing")),
+    ("delete offsets", "cleaner", kafka.deletes_offsets("archive", "ledger")),
+    ("delete offsets of another topic", "", kafka.deletes_offsets("archive", "salaries")),
+    ("be a member", "reader", joins("billing", "orders") + on_group("billing", "LeaveGroup") + kafka.stays("billing")),
     ("be a member with another topic", "", joins("billing", "salaries")),
-    ("describe a group", "reader owner", on_group("billing", "DescribeGroup", "FetchOffsets")),
+    ("describe a group", "reader owner",
+     on_group("billing", "DescribeGroup", "FetchOffsets") + kafka.describes_group("billing")),
     ("use another group", "",
      on_group("payroll", "DescribeGroup", "FetchOffsets", "LeaveGroup", "ResetOffsets", "DeleteGroup")
-     + joins("payroll", "orders")),
+     + joins("payroll", "orders") + kafka.stays("payroll") + kafka.describes_group("payroll")
+     + kafka.deletes_offsets("payroll", "orders") + kafka.deletes_group("payroll")),
     ("look at the cluster", "watcher",
      [Curl("GET", path) for path in ("/status", "/metrics", "/cluster", "/console/reports")]
-     + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status")]),
+     + [Redis("INFO"), RPC("Admin.DescribeNode"), Command("cluster", "status"), kafka.BROKER_SETTINGS]),
     ("change the cluster", "operator",
      [Curl("POST", "/cluster/members", {"name": "node1", "role": "voter"}), Curl("DELETE", "/cluster/members/no"),
       Command("cluster", "transfer", "node1"), RPC("Admin.BalanceReplicas", dry_run=True)]
@@ -101,6 +111,7 @@ CASES = [
       Curl("DELETE", "/users/new"), Curl("DELETE", "/roles/new")]),
     ("copy everything", "", [RPC("Backup.CopyGroup", group="controller"), Curl("GET", "/hash")]),
     ("be signed in", " ".join(USERS), [Curl("GET", "/whoami"), Redis("PING"), RPC("Health.Check"),
+                                       kafka.DESCRIBE_CLUSTER,
                                        RPC("ServerReflection.ServerReflectionInfo", list_services="*")]),
 ]
 
@@ -112,6 +123,7 @@ def permissions(part):
     part.check("the table has every gRPC method", not missing, missing)
     with part.cluster(1) as cluster:
         node = cluster.nodes[0]
+        part.check("the table has every API of Kafka", not (untried := kafka.untried(node, requests)), untried)
         callers = {name: Caller(cluster.add_user(name, granted)) for name, granted in USERS.items()}
         callers["admin"] = Caller(cluster.token)
         for topic in ("orders", "salaries"):
@@ -149,7 +161,8 @@ def check_lists(part, node, callers):
         commit = joins(group, topic)[0]
         part.eventually(f"{group} commits {topic}", lambda: commit(node, admin)[:2] == (OK, ""))
     for requests, shown, hidden in (
-            (TOPIC_LISTS + on_group("billing", "DescribeGroup", "FetchOffsets"), "orders", "salaries"),
+            (TOPIC_LISTS + on_group("billing", "DescribeGroup", "FetchOffsets") + kafka.describes_group("billing")[2:],
+             "orders", "salaries"),
             (GROUP_LISTS, "billing", "payroll"), ([Curl("GET", "/console/keys?prefix=exact")], "exact", "exactly")):
         for request in requests:
             part.eventually(f"{request} shows {hidden} to the admin", lambda: hidden in request(node, admin).text)

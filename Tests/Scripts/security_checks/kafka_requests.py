@@ -1,0 +1,91 @@
+"""Requests of Kafka's protocol for the table of permissions, with the verdicts of the other clients."""
+from kafka_checks import messages
+from kafka_checks.wire import RETRIABLE, Closed, Message, Wire, codes
+from secured_cluster import Node
+
+from .clients import CLOSED, DENIED, INVALID, OK, UNAUTHENTICATED, UNAVAILABLE, Caller, Outcome, Request
+
+# Authorization failed for a topic, a group or the cluster.
+DENIALS: set[int] = {29, 30, 31}
+
+
+class Kafka(Request):
+    """One request in its newest version, on a new connection."""
+
+    def __init__(self, message: Message) -> None:
+        self.message: Message = message
+
+    def __str__(self) -> str:
+        return f"Kafka {self.message.api}"
+
+    def send(self, node: Node, caller: Caller) -> Outcome:
+        with Wire(node, node.cluster.context(caller.certificate)) as wire:
+            try:
+                secret = caller.token or caller.password
+                if secret and (refused := wire.sign_in(caller.user or "token", secret)):
+                    return Outcome(UNAUTHENTICATED, str(refused))
+                answer = wire.ask(self.message)
+            except Closed as error:
+                return Outcome(CLOSED, str(error))
+        found = codes(answer)
+        verdict = DENIED if found & DENIALS else UNAVAILABLE if found & RETRIABLE else INVALID if found else OK
+        return Outcome(verdict, str(answer), [answer])
+
+
+def _requests(*all_messages: Message) -> list[Kafka]:
+    return [Kafka(message) for message in all_messages]
+
+
+def consumes(topic: str) -> list[Kafka]:
+    return _requests(messages.fetch(topic))
+
+
+def produces(topic: str) -> list[Kafka]:
+    return _requests(messages.produce(topic, messages.batch(b"1")))
+
+
+def describes(topic: str) -> list[Kafka]:
+    return _requests(messages.metadata([topic]), messages.list_offsets(topic), messages.epoch_end(topic, 0),
+                     messages.describe_settings(topic))
+
+
+def manages(topic: str) -> list[Kafka]:
+    return _requests(
+        messages.create_topic(topic), messages.add_partitions(topic, 2), messages.delete_records(topic, 0),
+        messages.change_setting(topic, "retention.ms", "9000000"),
+        messages.replace_settings(topic, "retention.ms", "9000000"), messages.delete_topic(topic))
+
+
+def joins(group: str, topic: str) -> list[Kafka]:
+    """The group does not know the member, so that no request waits for a rebalance."""
+    return _requests(messages.commit(group, topic), messages.join(group, topic, "stranger"))
+
+
+def stays(group: str) -> list[Kafka]:
+    return _requests(messages.sync(group, "stranger", 1), messages.heartbeat(group, "stranger", 1),
+                     messages.leave(group, "stranger"))
+
+
+def describes_group(group: str) -> list[Kafka]:
+    return _requests(messages.find_coordinator(group), messages.describe_group(group), messages.committed(group, None))
+
+
+def deletes_group(group: str) -> list[Kafka]:
+    return _requests(messages.delete_group(group))
+
+
+def deletes_offsets(group: str, topic: str) -> list[Kafka]:
+    return _requests(messages.delete_offsets(group, topic))
+
+
+INIT_PRODUCER, DESCRIBE_CLUSTER, TOPIC_LIST, GROUP_LIST, BROKER_SETTINGS = _requests(
+    messages.init_producer(), messages.describe_cluster(), messages.metadata(None), messages.list_groups(),
+    Message("DescribeConfigs", {"resources": [{"resource_type": 4, "resource_name": "1", "configuration_keys": None}]}))
+
+
+def untried(node: Node, requests: list[Request]) -> set[int]:
+    """The keys of the advertised APIs that are not among the requests. Each request begins with three others."""
+    tried = [request.message for request in requests if isinstance(request, Kafka)]
+    tried += [Message(api, {}) for api in ("ApiVersions", "SaslHandshake", "SaslAuthenticate")]
+    with Wire(node, node.cluster.context()) as wire:
+        return set(wire.ranges) - {message.kind.API_KEY for message in tried}
