@@ -57,7 +57,7 @@ final class KafkaContext: Sendable {
     var services: KafkaServices { session.server.services }
     var produceQueue: ProduceQueue { session.produceQueue }
     var brokers: KafkaBrokers { brokers(services.members()) }
-    /// The most bytes of records that a Fetch may gather now.
+    /// The most bytes of records that a Fetch may collect now.
     var answerBytesMax: Int { session.server.fetchBytesMax }
 
     func brokers(_ members: [MemberAddress]) -> KafkaBrokers { KafkaBrokers(members, reachedAt: session.localAddress) }

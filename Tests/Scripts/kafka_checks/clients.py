@@ -285,9 +285,10 @@ class Aiokafka(Client):
                 # The source may pause, which must not stop the event loop.
                 while pair := await asyncio.to_thread(next, rest, None):
                     sent.append((pair, await producer.send(topic, _bytes(pair[1]), _bytes(pair[0]), headers=HEADERS)))
-                answers = asyncio.gather(*(answer for _, answer in sent), return_exceptions=True)
-                for (pair, _), answer in zip(sent, await asyncio.wait_for(answers, WAIT_SECONDS), strict=True):
-                    delivery.note(pair, isinstance(answer, BaseException) and answer)
+                if sent:
+                    await asyncio.wait([answer for _, answer in sent], timeout=WAIT_SECONDS)
+                for pair, answer in sent:
+                    delivery.note(pair, answer.exception() if answer.done() else "no answer")
             finally:
                 await asyncio.wait_for(producer.stop(), WAIT_SECONDS)
             return delivery

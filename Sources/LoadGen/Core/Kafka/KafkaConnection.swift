@@ -131,9 +131,9 @@ private final class KafkaExchanges: ChannelDuplexHandler {
         var bytes: ByteBuffer = unwrapInboundIn(data)
         while bytes.readableBytes > 0 {
             let missing: Int = (frameBytes ?? KafkaFrame.lengthBytes) - received.readableBytes
-            guard let piece: ByteBuffer = bytes.readSlice(length: min(missing, bytes.readableBytes)) else { return }
-            received.writeImmutableBuffer(piece)
-            guard piece.readableBytes == missing else { return }
+            guard let chunk: ByteBuffer = bytes.readSlice(length: min(missing, bytes.readableBytes)) else { return }
+            received.writeImmutableBuffer(chunk)
+            guard chunk.readableBytes == missing else { return }
             if frameBytes == nil {
                 let length: Int = Int(received.readInteger(as: Int32.self) ?? 0)
                 guard (Self.correlationBytes...Self.frameBytesMax).contains(length), !waiting.isEmpty else {
