@@ -80,8 +80,10 @@ import Testing
 
     @Test(arguments: KafkaAPIKey.allCases) func everyVersionReadsWhatItWritesAndNothingShorter(key: KafkaAPIKey) throws
     {
-        #expect(key.request.key == key)
-        try roundTrip(key.request)
+        let request: any KafkaRequest.Type = key.request
+        let own = request.key
+        #expect(own == key)
+        try roundTrip(request)
     }
 
     /// Bytes that are mostly small are often a message.

@@ -4,7 +4,12 @@ import KafkaProtocol
 import NIOCore
 
 func kafkaTargets() -> [FuzzTarget] {
-    [FuzzTarget(name: "kafka") { mutator in try attempt(mutator.pick(KafkaAPIKey.allCases).request, &mutator) }]
+    [FuzzTarget(name: "kafka") { mutator in try attemptAnyAPI(&mutator) }]
+}
+
+private func attemptAnyAPI(_ mutator: inout Mutator) throws {
+    let request: any KafkaRequest.Type = mutator.pick(KafkaAPIKey.allCases).request
+    try attempt(request, &mutator)
 }
 
 private func attempt<Request: KafkaRequest>(_: Request.Type, _ mutator: inout Mutator) throws {
