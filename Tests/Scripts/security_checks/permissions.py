@@ -128,6 +128,8 @@ def permissions(part):
         callers["admin"] = Caller(cluster.token)
         for topic in ("orders", "salaries"):
             add_topic(node, topic)
+        # As in Kafka, a group that does not exist is reported before a topic's permission is checked.
+        part.expect("a commit for archive", kafka.joins("archive", "salaries")[0](node, callers["admin"]), OK)
         for key in ("app/a", "app/other", "app", "exact", "exactly"):
             node.must("POST", "/set", {"key": key, "value": "1"})
 
