@@ -50,7 +50,7 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
         let server: String = EmbeddedCluster.serverPath(beside: loadgen)
         var isDataLost: Bool = false
         let rows: [(name: String, quantity: Quantity)] =
-            [("ingest", .rate), ("ingest p99", .latency), ("raw reads", .rate)]
+            [("ingest", .rate), ("batch latency, mean", .latency), ("raw reads", .rate)]
             + (foreign == nil ? [("servers' memory", .memory)] : [])
         let work: ComparedWork = ComparedWork(
             name: "kafka", sides: [foreign == nil ? "Strata gRPC" : "your brokers", "Strata Kafka"], rows: rows
@@ -165,9 +165,9 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
     private static func figures(_ outcome: ProtocolTrial.Outcome) throws(LoadGenError) -> [Double] {
         if let finding: String = outcome.verification.examples.first { throw .cluster("wrong data: \(finding)") }
         if let error: String = outcome.firstError { throw .failed(error) }
-        guard outcome.ingest.counts.ok > 0, let p99: Double = outcome.ingest.service?.value(at: 0.99) else {
+        guard outcome.ingest.counts.ok > 0, let mean: Double = outcome.ingest.service?.mean else {
             throw .failed("no batch was acknowledged in the window; give more --seconds")
         }
-        return [outcome.ingest.operationsPerSecond, p99 * 1000, outcome.recordsReadPerSecond]
+        return [outcome.ingest.operationsPerSecond, mean * 1000, outcome.recordsReadPerSecond]
     }
 }
