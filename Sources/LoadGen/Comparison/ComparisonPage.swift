@@ -21,8 +21,8 @@ package enum ComparisonPage {
     private static func forest(_ result: ComparisonReport) -> String {
         let rows: [ComparisonRow] = result.rows
         let axis = RatioAxis(rows)
-        // With one pair, the heads of the columns name both sides.
-        let sides: [Page.Column] = result.isOnePair ? [] : [Page.Column("compared", isText: true)]
+        // With one pair, the head of a column names the baseline.
+        let against: [Page.Column] = result.isOnePair ? [] : [Page.Column("against", isText: true)]
         let columns: [Page.Column] = [
             Page.Column(result.baselineName, isExtra: true), Page.Column(result.otherName, isExtra: true),
             Page.Column(axis: axis.head), Page.Column("ratio"), Page.Column("interval", isExtra: true),
@@ -30,17 +30,17 @@ package enum ComparisonPage {
             Page.Column("verdict", isText: true),
         ]
         return Page.table(
-            [Page.Column("row", isText: true)] + sides + columns,
+            [Page.Column("row", isText: true), Page.Column("measured", isText: true)] + against + columns,
             rows.map { (row: ComparisonRow) -> [String] in
                 let unit = row.quantity.rawValue
-                let pair: [String] = sides.isEmpty ? [] : [Page.escaped("\(row.otherSide) by \(row.baselineSide)")]
+                let baseline: [String] = against.isEmpty ? [] : [Page.escaped(row.baselineSide)]
                 let figures: [String] = [
                     "\(ComparisonText.figure(row.baseline)) \(unit)", "\(ComparisonText.figure(row.other)) \(unit)",
                     axis.plot(row).inline, NumberText.fixed(row.ratio, 2), ComparisonText.interval(row),
                     row.noise.map(ComparisonText.percent) ?? "–", Page.escaped(ComparisonText.probability(row)),
                     "<span class=\"\(row.verdict.rawValue)\">\(Page.escaped(ComparisonText.verdict(row)))</span>",
                 ]
-                return [Page.escaped(row.row)] + pair + figures
+                return [Page.escaped(row.row), Page.escaped(row.otherSide)] + baseline + figures
             })
     }
 
