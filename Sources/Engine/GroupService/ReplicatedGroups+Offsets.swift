@@ -58,7 +58,7 @@ extension ReplicatedGroups {
             let (time, fenced): (UInt64, [Int: RequestError]) = decision
             for (place, refusal) in fenced { answers.set(place, .failure(refusal)) }
             guard fenced.count < commits.count else { return }
-            let proposals = commits.filter { fenced[$0.place] == nil }.map { placed in
+            let proposals = (fenced.isEmpty ? commits : commits.filter { fenced[$0.place] == nil }).map { placed in
                 let command = GroupCommand.commitOffsets(
                     OffsetCommit(
                         group: group, memberID: placed.commit.member, epoch: placed.commit.epoch,
