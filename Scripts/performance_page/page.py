@@ -170,8 +170,8 @@ def sources(results: list[Result]) -> str:
     lines: list[str] = []
     for result in results:
         files: list[pathlib.Path] = [result.file, result.file.with_name(PAGES[result.file.name])]
-        links: str = ", ".join(f"[{name}](../Results/published/{file.parent.name}/{file.name})"
-                               for name, file in zip(("data", "report"), files, strict=True) if file.exists())
+        links: str = ",\n  ".join(f"[{name}](../Results/published/{file.parent.name}/{file.name})"
+                                  for name, file in zip(("data", "report"), files, strict=True) if file.exists())
         lines.append(f"- `LoadGen {result.command}`\n  ({links})")
     return "\n".join(lines)
 
