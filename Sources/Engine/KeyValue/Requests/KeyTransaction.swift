@@ -1,0 +1,194 @@
+// A transaction compares keys, and then runs one of two lists of steps. All its writes have one revision. A step sees
+// the steps before it. A step that fails changes nothing and does not undo the others; a refusal undoes everything.
+
+/// Comparisons, and the steps to run if all of them hold and if not.
+package struct KeyTransaction: Hashable, Sendable {
+    package var comparisons: [KeyComparison]
+    package var success: [TransactionStep]
+    package var failure: [TransactionStep]
+
+    package init(if comparisons: [KeyComparison] = [], then success: [TransactionStep], else failure: [TransactionStep] = []) {
+        self.comparisons = comparisons
+        self.success = success
+        self.failure = failure
+    }
+}
+
+/// A condition on one key, or on every key of a range. A missing key has 0 for every number, and no value compares.
+package struct KeyComparison: Hashable, Sendable {
+    package enum Relation: UInt8, Sendable { case equal, greater, less, notEqual }
+
+    package enum Target: Hashable, Sendable {
+        case value([UInt8])
+        case modRevision(UInt64)
+        /// Needs history.
+        case createRevision(UInt64)
+        /// Needs history.
+        case version(UInt64)
+        case lease(Int64)
+        /// The revision of the last change, which for a missing key is at least that of its deletion. It may be too
+        /// high for a missing key, because keys share counters. Only for one key.
+        case lastChange(UInt64)
+    }
+
+    package var range: KeyRange
+    /// Read as "the key's target `relation` the given one".
+    package var relation: Relation
+    package var target: Target
+
+    package init(_ range: KeyRange, _ relation: Relation, _ target: Target) {
+        self.range = range
+        self.relation = relation
+        self.target = target
+    }
+}
+
+/// When a key ends. A time that has passed deletes the key.
+package enum KeyExpiry: Hashable, Sendable {
+    case never
+    /// As the key has it.
+    case unchanged
+    /// Counted from the leader's clock.
+    case after(milliseconds: Int64)
+    case at(unixMilliseconds: Int64)
+}
+
+/// What must hold of a key for a step to change it.
+package enum KeyCondition: Hashable, Sendable {
+    case always, absent, present
+    case value([UInt8])
+}
+
+/// What must hold of a key's deadline for it to be replaced. No deadline counts as the latest.
+package struct ExpiryConditions: OptionSet, Hashable, Sendable {
+    package let rawValue: UInt8
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    package static let hasNone: ExpiryConditions = ExpiryConditions(rawValue: 1)
+    package static let hasOne: ExpiryConditions = ExpiryConditions(rawValue: 2)
+    package static let becomesLater: ExpiryConditions = ExpiryConditions(rawValue: 4)
+    package static let becomesEarlier: ExpiryConditions = ExpiryConditions(rawValue: 8)
+}
+
+/// A write of one key.
+package struct KeyPut: Hashable, Sendable {
+    package var key: [UInt8]
+    /// Nil keeps the value; the transaction is refused if the key is missing.
+    package var value: [UInt8]?
+    package var expiry: KeyExpiry
+    /// 0 for none. Nil keeps the lease; the transaction is refused if the key is missing.
+    package var lease: Int64?
+    package var condition: KeyCondition
+    package var returnsPrevious: Bool
+
+    package init(
+        key: [UInt8], value: [UInt8]?, expiry: KeyExpiry = .never, lease: Int64? = 0,
+        condition: KeyCondition = .always, returnsPrevious: Bool = false
+    ) {
+        self.key = key
+        self.value = value
+        self.expiry = expiry
+        self.lease = lease
+        self.condition = condition
+        self.returnsPrevious = returnsPrevious
+    }
+}
+
+/// A read of one key or of a page of a range.
+package struct RangeQuery: Hashable, Sendable {
+    package enum Content: UInt8, Sendable {
+        case records
+        /// Records with empty values.
+        case keys
+        /// No records. Keys past their deadline count until they are deleted.
+        case count
+    }
+
+    package enum SortTarget: UInt8, Sendable { case key, version, createRevision, modRevision, value }
+
+    package var range: KeyRange
+    /// The most records to return; 0 for as many as the limits allow.
+    package var limit: Int
+    package var content: Content
+    /// 0 for the newest. An older one needs history.
+    package var revision: UInt64 = 0
+    /// Whether the count covers the whole range, whatever the limit and the filters. It costs a walk of the range.
+    package var countsAll: Bool = false
+    /// Any order but ascending keys reads the whole range.
+    package var sortTarget: SortTarget = .key
+    package var isDescending: Bool = false
+    package var modRevisions: ClosedRange<UInt64> = 0...UInt64.max
+    /// A narrower one needs history.
+    package var createRevisions: ClosedRange<UInt64> = 0...UInt64.max
+
+    package init(_ range: KeyRange, limit: Int = 0, content: Content = .records) {
+        self.range = range
+        self.limit = limit
+        self.content = content
+    }
+}
+
+/// One step of a transaction. Steps that edit a value keep the key's deadline and lease.
+package enum TransactionStep: Hashable, Sendable {
+    /// Gives `.range`.
+    case range(RangeQuery)
+    /// Gives `.put`.
+    case put(KeyPut)
+    /// Gives `.deleted`. `ifValue` is only for one key.
+    case delete(KeyRange, ifValue: [UInt8]? = nil, returnsPrevious: Bool = false)
+    /// Deletes all keys, however many, on either engine. If they are too many for events, watches and history end
+    /// here. Gives `.done(true)`.
+    case deleteAll
+    /// Gives `.number`, the sum.
+    case increment(key: [UInt8], by: Int64)
+    /// `by` is a decimal number as text. Gives `.bytes`, the sum as it is stored.
+    case incrementDecimal(key: [UInt8], by: [UInt8])
+    /// Gives `.number`, the new length.
+    case append(key: [UInt8], suffix: [UInt8])
+    /// Writes bytes at an offset, after zeros if the value is shorter. No bytes create no key. Gives `.number`, the
+    /// new length.
+    case overwrite(key: [UInt8], offset: Int, bytes: [UInt8])
+    /// Gives `.done`: whether the key exists and the conditions held.
+    case expire(key: [UInt8], KeyExpiry, if: ExpiryConditions = [])
+    /// Copies value, deadline and lease. Gives `.done`: false if the target exists and stays. Fails with `noSuchKey`.
+    case copy(from: [UInt8], to: [UInt8], replaces: Bool, deletesSource: Bool)
+    /// Some key, chosen by the seed. Gives `.bytes`, nil if there are no keys.
+    case anyKey(seed: UInt64)
+    /// Gives `.transaction`.
+    case transaction(KeyTransaction)
+}
+
+/// The answer to a ``RangeQuery``.
+package struct RangePage: Hashable, Sendable {
+    package var records: [KeyRecord]
+    /// With `countsAll` or `.count`, the keys of the range; else those returned.
+    package var count: Int
+    /// Where the next page begins, if the limit or the size of an answer ended this one. A page may be short.
+    package var next: [UInt8]?
+
+    package init(records: [KeyRecord] = [], count: Int = 0, next: [UInt8]? = nil) {
+        self.records = records
+        self.count = count
+        self.next = next
+    }
+}
+
+/// Why one step changed nothing.
+package enum StepFailure: UInt8, Sendable {
+    case notAnInteger, outOfRange, notADecimal, notFinite, valueTooLong, noSuchKey
+    /// The clock plus the time to live is beyond 64 bits.
+    case invalidExpiry
+}
+
+/// What one step gave.
+package enum StepResult: Hashable, Sendable {
+    case range(RangePage)
+    /// `previous` is given on request, also if the condition did not hold.
+    case put(isWritten: Bool, previous: KeyRecord?)
+    case deleted(count: Int, previous: [KeyRecord])
+    case number(Int64)
+    case bytes([UInt8]?)
+    case done(Bool)
+    case transaction(succeeded: Bool, results: [StepResult])
+    case failed(StepFailure)
+}

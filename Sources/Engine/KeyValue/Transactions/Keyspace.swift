@@ -1,0 +1,38 @@
+// What a transaction needs of the keys. One evaluation serves reads from a view of the store and commands of the log.
+
+/// The users' keys at one moment. It never shows reserved rows, and shows records past their deadline like any other.
+protocol KeyspaceReader {
+    /// The newest revision. It does not count the writes of the running command.
+    var revision: UInt64 { get }
+    /// The oldest revision that can be read; `revision` while history is off.
+    var floor: UInt64 { get }
+    var hasHistory: Bool { get }
+
+    /// The record of a key. `revision` is nil for the newest state, else within `floor...revision`.
+    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord?
+
+    /// Visits the records from `from` to `to` (excluded; nil for no end) in ascending order, until `body` returns false.
+    func forEachRecord(
+        from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
+        _ body: (KeyRecord) throws(KeyspaceError) -> Bool
+    ) throws(KeyspaceError)
+
+    /// Counts the records of an interval, up to `limit`, without copying them.
+    func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int
+
+    /// A revision that is at least that of the key's last deletion.
+    func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64
+}
+
+/// The keys as one command of the log sees and changes them. Reads of the newest state see its writes, which have the
+/// revision `revision + 1`. Its owner keeps or drops all of them together.
+protocol KeyspaceWriter: KeyspaceReader, AnyObject {
+    /// Stores a record. It reads the old one only if history or a lease needs it. An unknown lease is refused.
+    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError)
+
+    /// Deletes a record that was just read from the newest state.
+    func delete(_ record: KeyRecord) throws(KeyspaceError)
+
+    /// See ``TransactionStep/deleteAll``.
+    func deleteAll() throws(KeyspaceError)
+}
