@@ -121,7 +121,7 @@ extension ProcessTests {
             print(
                 "\(arguments): lacked \(Int(lacked)) bytes, was sent \(Int(returning - before)) while it was cut off, "
                     + "\(Int(afterReturn)) after it")
-            #expect(afterReturn < 1.5 * lacked)
+            #expect(afterReturn < 1.5 * lacked, "\(cluster.logTails())")
             #expect(afterReturn > 0.9 * lacked || returning - before > 0.9 * lacked, "it has not caught up")
         }
     }

@@ -276,9 +276,13 @@ package final class PeerNetwork: PeerTransport {
             guard try await mayReplaceConnection(to: member.id) else { return }
             let identity = Strata_V1_PeerIdentity(directory, .itself)
             try await withGRPCClient(transport: handshake.clientTransport(to: address, dial: dial)) { snapshotClient in
+                // A client connects with its first call. A later failure would end the link with entries on it.
+                let snapshotPeer = Strata_V1_Peer.Client(wrapping: snapshotClient)
+                guard try await handshake.shakeHands(with: snapshotPeer, dial: dial).member.id == member.id else {
+                    throw PeerRefusal(reason: "two nodes answer at this address", isFinal: false)
+                }
                 let channel = GRPCPeerChannel(
-                    peer: peer, snapshotPeer: Strata_V1_Peer.Client(wrapping: snapshotClient), identity: identity,
-                    connection: connection)
+                    peer: peer, snapshotPeer: snapshotPeer, identity: identity, connection: connection)
                 try await serve(channel, to: member, by: route, as: link)
             }
         }
