@@ -1,0 +1,75 @@
+"""One node on loopback, for the scripts that time a server."""
+import contextlib
+import http.client
+import pathlib
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+
+PATIENCE_SECONDS = 300
+PIPELINE = 500
+
+
+def free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+class Node:
+    """One node on loopback, with its files below `folder`."""
+
+    def __init__(self, server: pathlib.Path, folder: pathlib.Path) -> None:
+        self.server, self.folder = server, folder
+        self.grpc, self.http, self.resp = free_ports(3)
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        words = ["--data", "data", "--address", f":{self.grpc}", "--http", f":{self.http}", "--resp", f":{self.resp}"]
+        with open(self.folder / "log", "wb") as log:
+            process = subprocess.Popen([str(self.server), *words], cwd=self.folder, stdout=log, stderr=log)
+        try:
+            self.wait_until_ready(process)
+            yield
+        finally:
+            process.terminate()
+            try:
+                process.wait(30)
+            except subprocess.TimeoutExpired:
+                process.kill()
+                process.wait()
+
+    def wait_until_ready(self, process: subprocess.Popen[bytes]) -> None:
+        deadline = time.monotonic() + 30
+        while process.poll() is None and time.monotonic() < deadline:
+            with contextlib.suppress(OSError, RuntimeError):
+                return self.get("/readyz")
+            time.sleep(0.05)
+        raise RuntimeError(f"the node did not start:\n{(self.folder / 'log').read_text()}")
+
+    def offline(self, *words: str) -> None:
+        done = subprocess.run(
+            [str(self.server), *words], cwd=self.folder, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+        if done.returncode != 0:
+            raise RuntimeError(f"Server {' '.join(words)}: {done.stderr or done.stdout}")
+
+    def call(self, *words: str) -> None:
+        self.offline(*words, "--endpoint", f"127.0.0.1:{self.grpc}")
+
+    def get(self, path: str) -> None:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.http, timeout=PATIENCE_SECONDS)) as link:
+            link.request("GET", path)
+            answer = link.getresponse()
+            body = answer.read()
+        if answer.status != 200:
+            raise RuntimeError(f"GET {path}: {answer.status} {body[:200]!r}")
+
+    def for_each_key(self, command: str, count: int) -> None:
+        """Sends a RESP command for each key; `command` has `{}` in the place of the key."""
+        with socket.create_connection(("127.0.0.1", self.resp), PATIENCE_SECONDS) as link, link.makefile("rb") as lines:
+            for start in range(0, count, PIPELINE):
+                numbers = range(start, min(start + PIPELINE, count))
+                link.sendall("".join(command.format(f"key{number:09}") + "\r\n" for number in numbers).encode())
+                for _ in numbers:
+                    if (line := lines.readline()) != b"+OK\r\n":
+                        raise RuntimeError(f"{command}: {line!r}")
