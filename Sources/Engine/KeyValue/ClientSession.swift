@@ -54,7 +54,11 @@ public enum IncrementRefusal {
 
 /// The stored answer to a write.
 struct KeptAnswer: Hashable {
-    enum Outcome: UInt8 { case success = 0, notAnInteger = 1, outOfRange = 2 }
+    enum Outcome: UInt8 {
+        case success = 0, notAnInteger = 1, outOfRange = 2
+        /// The answer is in a row of its own, and `value` is its size.
+        case inRow = 3
+    }
     var sequence: UInt64
     var outcome: Outcome
     var value: UInt64
@@ -67,7 +71,7 @@ struct KeptAnswer: Hashable {
 
     var result: Result<UInt64, RequestError> {
         switch outcome {
-        case .success: .success(value)
+        case .success, .inRow: .success(value)
         case .notAnInteger:
             .failure(.invalid(.notAnInteger, IncrementRefusal.notAnInteger))
         case .outOfRange: .failure(.invalid(.notAnInteger, IncrementRefusal.outOfRange))
@@ -86,30 +90,50 @@ struct ClientSession: Hashable {
     /// Ascending by sequence.
     var answers: [KeptAnswer] = []
 
+    /// The most bytes of answers in rows. A further answer evicts those with the lowest sequences.
+    static let answerBytesMax: UInt64 = 32 * 1024 * 1024
+
+    /// The sequences whose answers are in rows.
+    var answerRows: [UInt64] { answers.compactMap { $0.outcome == .inRow ? $0.sequence : nil } }
+
     init(client: UInt64, index: UInt64, time: UInt64) {
         self.client = client
         lastIndex = index
         lastTime = time
     }
 
-    mutating func forget(through sequence: UInt64) {
-        guard sequence > floor else { return }
+    /// - Returns: the sequences whose rows are no longer needed.
+    @discardableResult
+    mutating func forget(through sequence: UInt64) -> [UInt64] {
+        guard sequence > floor else { return [] }
         floor = sequence
+        var rows: [UInt64] = []
+        for answer in answers where answer.sequence <= sequence && answer.outcome == .inRow {
+            rows.append(answer.sequence)
+        }
         answers.removeAll { $0.sequence <= sequence }
+        return rows
     }
 
     func answer(to sequence: UInt64) -> KeptAnswer? {
         answers.last { $0.sequence == sequence }
     }
 
-    mutating func keep(_ answer: KeptAnswer, atMost max: Int) {
+    /// - Returns: the sequences whose rows are no longer needed.
+    @discardableResult
+    mutating func keep(_ answer: KeptAnswer, atMost max: Int) -> [UInt64] {
         let place = answers.lastIndex { $0.sequence < answer.sequence }.map { $0 + 1 } ?? 0
         answers.insert(answer, at: place)
-        while answers.count > max {
-            floor = answers[0].sequence
-            answers.removeFirst()
+        var rows: [UInt64] = []
+        while answers.count > max || answer.outcome == .inRow && rowBytes > Self.answerBytesMax {
+            let oldest: KeptAnswer = answers.removeFirst()
+            floor = oldest.sequence
+            if oldest.outcome == .inRow { rows.append(oldest.sequence) }
         }
+        return rows
     }
+
+    private var rowBytes: UInt64 { answers.reduce(0) { $1.outcome == .inRow ? $0 &+ $1.value : $0 } }
 
     /// `u64 client | u64 last index | u64 last time | u64 floor | {u64 sequence, u8 outcome, u64 value}*`, little
     /// endian.

@@ -1,4 +1,4 @@
-// Commands other than plain writes: session writes, increments, counting deletes, and opening and closing sessions. An
+// Commands other than plain writes: session writes, increments, transactions, leases and the store's own upkeep. An
 // entry of plain writes is a write batch, whose first eight bytes are 0; a list's are not.
 // Docs/Formats/key-value-commands.md has the layout. Decoding trusts nothing.
 import Base
@@ -15,25 +15,47 @@ struct KeyValueCommand {
         case closeSession(client: UInt64)
         /// Answered with how many of the keys existed.
         case deleteCounting(keys: [[UInt8]])
+        /// Answered with the store's revision, and with a ``KeyspaceAnswer`` as bytes.
+        case request(KeyspaceRequest)
+        /// Answered with the Unix time of the entry's stamp.
+        case upkeep(Upkeep)
+        /// Puts that share a time to live. Answered like `write`.
+        case expiringWrite(WriteBatch, milliseconds: Int64)
     }
     var action: Action
     var session: WriteSequence?
 
+    /// The longest time to live of an `expiringWrite`, in milliseconds.
+    static let timeToLiveMax: Int64 = 1 << 53
+
     /// The feature level that this command needs.
     var requiredLevel: UInt32 {
-        if case .deleteCounting = action { return FeatureLevel.countingDelete }
-        if case .openOwnedSession = action { return FeatureLevel.accessControl }
-        return 0
+        switch action {
+        case .write, .increment, .openSession, .closeSession: 0
+        case .deleteCounting: FeatureLevel.countingDelete
+        case .openOwnedSession: FeatureLevel.accessControl
+        case .request, .upkeep, .expiringWrite: FeatureLevel.keyspace
+        }
+    }
+
+    /// One for each operation of a write without a session, else one.
+    var answerCount: Int {
+        switch action {
+        case .write(let batch), .expiringWrite(let batch, _): session == nil ? max(1, batch.count) : 1
+        default: 1
+        }
     }
 
     /// The validation error, if any. A valid command can be applied.
     var problem: RequestError? {
         if let problem = session?.problem { return problem }
         switch action {
-        case .write(let batch): return KeyValueLimits.check(batch)
+        case .write(let batch), .expiringWrite(let batch, _): return KeyValueLimits.check(batch)
         case .increment(let key, _): return KeyValueLimits.check(key: key)
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
-        case .openSession, .openOwnedSession, .closeSession: return nil
+        case .upkeep(.expire(let keys)): return keys.lazy.compactMap { KeyValueLimits.check(key: $0.key) }.first
+        // An invalid request is refused when it is applied, so that it does not fail the others of its proposal.
+        case .openSession, .openOwnedSession, .closeSession, .request, .upkeep: return nil
         }
     }
 }
@@ -52,34 +74,74 @@ extension KeyValueLimits {
 }
 
 enum CommandList {
+    /// What the leader writes into a list.
+    struct Stamp: Hashable {
+        /// Milliseconds of the cluster's clock.
+        var time: UInt64
+        /// Nil in a list of the first form.
+        var keyspace: KeyspaceStamp?
+    }
+
+    /// What a list of the second form adds.
+    struct KeyspaceStamp: Hashable {
+        var unixMilliseconds: Int64
+        /// The marker of records, if this list is the one that switches the store.
+        var marker: UInt64
+    }
+
     /// Occupies the position of a write batch's sequence, which is always 0 in the log.
-    private static let tag: UInt64 = 1
-    /// Tag, count, time.
-    static let headerBytes = 20
+    private enum Tag: UInt8 {
+        case first = 1, second = 2
+
+        var headerBytes: Int { self == .first ? 20 : 36 }
+    }
+    private static let countPosition = 8
     private static let timePosition = 12
 
     private enum Kind: UInt8 {
         case write = 0, increment = 1, openSession = 2, closeSession = 3, deleteCounting = 4, openOwnedSession = 5
+        case request = 6, upkeep = 7, expiringWrite = 8
     }
     /// Set in the kind byte if the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
 
     static func isList(_ payload: some Collection<UInt8>) -> Bool {
-        payload.first == UInt8(tag)
+        tag(of: payload) != nil
+    }
+
+    /// Whether the payload is a list of the second form, which switches the store to keys with revisions.
+    static func usesKeyspace(_ payload: some Collection<UInt8>) -> Bool {
+        tag(of: payload) == .second
+    }
+
+    private static func tag(of payload: some Collection<UInt8>) -> Tag? {
+        payload.first.flatMap(Tag.init(rawValue:))
     }
 
     static func encode(_ commands: [KeyValueCommand]) -> [UInt8] {
-        var bytes = header(count: commands.count)
+        let isSecond: Bool = commands.contains { $0.requiredLevel >= FeatureLevel.keyspace }
+        var bytes = header(isSecond ? .second : .first, count: commands.count)
         for command in commands { append(command, to: &bytes) }
         return bytes
     }
 
-    private static func header(count: Int) -> [UInt8] {
+    private static func header(_ tag: Tag, count: Int, reserving capacity: Int = 128) -> [UInt8] {
         var bytes: [UInt8] = []
-        bytes.append(littleEndian: tag)
+        bytes.reserveCapacity(capacity)
+        bytes.append(littleEndian: UInt64(tag.rawValue))
         bytes.append(littleEndian: UInt32(count))
-        bytes.append(littleEndian: UInt64(0))
+        bytes.append(contentsOf: repeatElement(0, count: tag.headerBytes - timePosition))
         return bytes
+    }
+
+    /// Reads a list's header; nil if it is malformed.
+    private static func readHeader(_ reader: inout ByteReader) -> (count: UInt32, stamp: Stamp)? {
+        guard let number = reader.read(UInt64.self), let tag = UInt8(exactly: number).flatMap(Tag.init(rawValue:)),
+            let count = reader.read(UInt32.self), let time = reader.read(UInt64.self)
+        else { return nil }
+        guard tag == .second else { return (count, Stamp(time: time)) }
+        guard let now = reader.read(Int64.self), let marker = reader.read(UInt64.self) else { return nil }
+        return (count, Stamp(time: time, keyspace: KeyspaceStamp(unixMilliseconds: now, marker: marker)))
     }
 
     private static func append(_ command: KeyValueCommand, to bytes: inout [UInt8]) {
@@ -93,6 +155,9 @@ enum CommandList {
             case .openOwnedSession: .openOwnedSession
             case .closeSession: .closeSession
             case .deleteCounting: .deleteCounting
+            case .request: .request
+            case .upkeep: .upkeep
+            case .expiringWrite: .expiringWrite
             }
         bytes.append(kind.rawValue | (command.session == nil ? 0 : sessionFlag))
         if let session = command.session {
@@ -113,6 +178,11 @@ enum CommandList {
                 bytes.append(littleEndian: UInt32(key.count))
                 bytes.append(contentsOf: key)
             }
+        case .request(let request): request.encode(into: &bytes)
+        case .upkeep(let upkeep): upkeep.encode(into: &bytes)
+        case .expiringWrite(let batch, let milliseconds):
+            bytes.append(littleEndian: milliseconds)
+            bytes.append(contentsOf: batch.bytes)
         }
         let length = UInt32(bytes.count - start - 4)
         bytes.store(littleEndian: length, at: start)
@@ -120,20 +190,17 @@ enum CommandList {
 
     /// Combines command lists and plain write batches into one list.
     static func join(_ payloads: [[UInt8]]) -> [UInt8]? {
-        var joined = header(count: 0)
+        let tag: Tag = payloads.contains { usesKeyspace($0) } ? .second : .first
+        var joined = header(tag, count: 0, reserving: payloads.reduce(tag.headerBytes) { $0 + $1.count + 5 })
         var count: UInt32 = 0
         for payload in payloads {
             if isList(payload) {
                 var reader = ByteReader(payload[...])
-                guard reader.read(UInt64.self) == tag, let commands = reader.read(UInt32.self),
-                    reader.read(UInt64.self) != nil
-                else {
-                    return nil
-                }
+                guard let commands = readHeader(&reader)?.count else { return nil }
                 let (sum, overflow) = count.addingReportingOverflow(commands)
                 if overflow { return nil }
                 count = sum
-                joined.append(contentsOf: payload[headerBytes...])
+                joined.append(contentsOf: reader.rest)
             } else {
                 guard let batch = try? WriteBatch(validating: payload) else { return nil }
                 let (sum, overflow) = count.addingReportingOverflow(1)
@@ -142,52 +209,79 @@ enum CommandList {
                 append(KeyValueCommand(action: .write(batch)), to: &joined)
             }
         }
-        joined.store(littleEndian: count, at: 8)
+        joined.store(littleEndian: count, at: countPosition)
         return joined
     }
 
     /// Writes the leader's time into a list.
     static func stamp(_ payload: inout [UInt8], time: UInt64) {
-        guard payload.count >= headerBytes else { return }
+        guard payload.count >= Tag.first.headerBytes else { return }
         payload.store(littleEndian: time, at: timePosition)
     }
 
-    /// nil when anything in it is malformed.
-    static func decode(_ payload: ArraySlice<UInt8>) -> (time: UInt64, commands: [KeyValueCommand])? {
-        var reader = ByteReader(payload)
-        guard reader.read(UInt64.self) == tag, let count = reader.read(UInt32.self), let time = reader.read(UInt64.self)
-        else { return nil }
-        var commands: [KeyValueCommand] = []
-        while !reader.isAtEnd {
-            guard let body = reader.readCounted(), let command = decodeOne(body) else { return nil }
-            commands.append(command)
+    /// Turns a write batch or a list into a list of the second form, and writes the leader's stamp into it.
+    static func stamp(_ payload: inout [UInt8], time: UInt64, keyspace: KeyspaceStamp) {
+        let (short, long): (Int, Int) = (Tag.first.headerBytes, Tag.second.headerBytes)
+        switch tag(of: payload) {
+        case nil:
+            var list: [UInt8] = header(.second, count: 1, reserving: long + 5 + payload.count)
+            list.append(littleEndian: UInt32(clamping: payload.count + 1))
+            list.append(Kind.write.rawValue)
+            list.append(contentsOf: payload)
+            payload = list
+        case .first where payload.count >= short:
+            payload[0] = Tag.second.rawValue
+            payload.insert(contentsOf: repeatElement(0, count: long - short), at: short)
+        default: guard payload.count >= long else { return }
         }
-        return commands.count == count ? (time, commands) : nil
+        payload.store(littleEndian: time, at: timePosition)
+        payload.store(littleEndian: keyspace.unixMilliseconds, at: short)
+        payload.store(littleEndian: keyspace.marker, at: short + 8)
     }
 
-    /// Whether applying a list reads the store: increments do, and deletions that count. Malformed lists do nothing.
-    static func readsStore(_ payload: ArraySlice<UInt8>) -> Bool {
-        var reader = ByteReader(payload.dropFirst(headerBytes))
+    /// nil when anything in it is malformed.
+    static func decode(_ payload: ArraySlice<UInt8>) -> (stamp: Stamp, commands: [KeyValueCommand])? {
+        var reader = ByteReader(payload)
+        guard let (count, stamp) = readHeader(&reader) else { return nil }
+        var commands: [KeyValueCommand] = []
+        // A command has at least five bytes.
+        commands.reserveCapacity(min(Int(count), payload.count / 5))
+        while !reader.isAtEnd {
+            guard let body = reader.readCounted(), let command = decodeOne(body),
+                stamp.keyspace != nil || command.requiredLevel < FeatureLevel.keyspace
+            else { return nil }
+            commands.append(command)
+        }
+        return commands.count == count ? (stamp, commands) : nil
+    }
+
+    /// Whether applying a list reads the store, while history is off. Malformed lists do nothing.
+    /// - Parameter deletesRead: whether a plain delete must find out if its key exists.
+    static func readsStore(_ payload: ArraySlice<UInt8>, deletesRead: Bool) -> Bool {
+        var reader = ByteReader(payload)
+        guard readHeader(&reader) != nil else { return false }
         while let body = reader.readCounted() {
-            switch body.first.flatMap({ Kind(rawValue: $0 & ~sessionFlag) }) {
-            case .increment, .deleteCounting: return true
-            default: continue
-            }
+            guard let first = body.first, let kind = Kind(rawValue: first & ~sessionFlag) else { continue }
+            let hasSession: Bool = first & sessionFlag != 0
+            let rest: ArraySlice<UInt8> = body.dropFirst(hasSession ? 25 : 1)
+            let reads: Bool =
+                switch kind {
+                case .increment, .deleteCounting: true
+                case .openSession, .openOwnedSession, .closeSession: false
+                case .write: deletesRead && !WriteBatch.hasOnlyPuts(encoded: rest)
+                case .expiringWrite: !WriteBatch.hasOnlyPuts(encoded: rest.dropFirst(8))
+                // The answer to a repeated request is in a row.
+                case .request: hasSession || KeyspaceRequest.readsStore(encoded: rest)
+                case .upkeep: Upkeep.readsStore(encoded: rest)
+                }
+            if reads { return true }
         }
         return false
     }
 
     /// How many answers commands get when they are applied: see ``CommandRun/answers``.
     static func answerCount(of commands: [KeyValueCommand]) -> UInt32 {
-        var count = 0
-        for command in commands {
-            if command.session == nil, case .write(let batch) = command.action {
-                count += max(1, batch.count)
-            } else {
-                count += 1
-            }
-        }
-        return UInt32(clamping: count)
+        UInt32(clamping: commands.reduce(0) { $0 + $1.answerCount })
     }
 
     private static func decodeOne(_ body: ArraySlice<UInt8>) -> KeyValueCommand? {
@@ -226,6 +320,16 @@ enum CommandList {
                 keys.append(Array(key))
             }
             return KeyValueCommand(action: .deleteCounting(keys: keys), session: session)
+        case .request:
+            return KeyspaceRequest.decode(reader.rest).map { KeyValueCommand(action: .request($0), session: session) }
+        case .upkeep:
+            return Upkeep.decode(reader.rest).map { KeyValueCommand(action: .upkeep($0), session: session) }
+        case .expiringWrite:
+            guard let milliseconds = reader.read(Int64.self),
+                (1...KeyValueCommand.timeToLiveMax).contains(milliseconds),
+                let batch = try? WriteBatch(validating: Array(reader.rest))
+            else { return nil }
+            return KeyValueCommand(action: .expiringWrite(batch, milliseconds: milliseconds), session: session)
         }
     }
 }

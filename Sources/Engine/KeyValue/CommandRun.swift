@@ -1,142 +1,222 @@
 // Executes the commands of one entry and detects repeated session writes. All changes, sessions included, go into one
-// write batch, so the entry is applied atomically. Increments and counting deletes make one point read per key; entries
-// that contain them are applied by a worker, not on the host's thread.
+// write batch, so the entry is applied atomically. Entries with commands that read the store are applied by a worker,
+// not on the host's thread.
+import Base
 import Cluster
 import Storage
 
 struct CommandRun {
+    /// What executing a command gave.
+    private enum Executed {
+        case number(KeptAnswer)
+        case answer(revision: UInt64, bytes: [UInt8])
+        /// The entry had no room for it. It changed nothing, and its session does not keep that.
+        case crowdedOut
+    }
+
     private let machine: KeyValueMachine
+    private let rows: EntryRows
+    /// Nil until the store keeps revisions.
+    private var keys: KeyspaceEntry?
     private let index: UInt64
     private let time: UInt64
-    /// Sequence that the batch's first operation will have.
-    private let first: UInt64
     private let slotsBefore: Int
-    private(set) var batch = WriteBatch()
     /// One for each operation of a write without a session, one for every other command.
     private(set) var answers: [Result<UInt64, RequestError>] = []
+    /// The bytes of the answers, up to the last one that has any.
+    private(set) var answerBytes: [[UInt8]] = []
+    private var answerByteCount: Int = 0
     /// Slots of sessions that changed, in order.
     private var touched: [Int] = []
-    /// This entry's writes so far, which its later commands must see. A nil value is a deletion.
-    private var written: [[UInt8]: [UInt8]?] = [:]
 
-    init(machine: KeyValueMachine, index: UInt64, time: UInt64) {
+    private static let crowdedOut: RequestError = .unavailable(
+        "large requests that arrived together with this one left no room for it; send it again")
+
+    init(machine: KeyValueMachine, keys: consuming KeyspaceEntry?, index: UInt64, time: UInt64, answerCount: Int) {
         self.machine = machine
+        self.keys = keys
         self.index = index
         self.time = time
-        first = machine.store.lastSequence + 1
+        rows = machine.rows
         slotsBefore = machine.sessions.slotCount
+        answers.reserveCapacity(answerCount)
     }
 
-    mutating func perform(_ command: KeyValueCommand) throws(StorageError) {
-        if let session = command.session {
-            answers.append(try performOnce(command, session))
-            return
-        }
-        if case .write(let writes) = command.action, writes.count > 1 {
-            let base = first + UInt64(batch.count)
-            _ = try execute(command)
-            for place in 0..<UInt64(writes.count) { answers.append(.success(base + place)) }
-            return
-        }
-        answers.append(try execute(command).result)
+    /// - Throws: a refusal only if the command is one that no leader proposes. The entry must be skipped then.
+    mutating func perform(_ command: KeyValueCommand) throws(KeyspaceError) {
+        if let session = command.session { return try performOnce(command, session) }
+        let executed: Executed = try execute(command)
+        answer(executed)
+        guard case .number(let first) = executed else { return }
+        for place in 1..<UInt64(command.answerCount) { answers.append(.success(first.value + place)) }
     }
 
-    /// Appends the changed sessions to the batch.
-    mutating func finish() throws(StorageError) {
+    /// Appends the changed sessions to the batch, and gives the keys back.
+    mutating func finish() -> KeyspaceEntry? {
         for slot in touched {
             guard let session = machine.sessions[slot] else { continue }
-            try batch.put(key: SessionTable.key(slot), value: session.encoded)
+            rows.batch.putRow(key: SessionTable.key(slot), value: session.encoded)
         }
         if machine.sessions.slotCount > slotsBefore {
             let record = SessionTable.countRecord(machine.sessions.slotCount)
-            try batch.put(key: record.key, value: record.value)
+            rows.batch.putRow(key: record.key, value: record.value)
+        }
+        return keys.take()
+    }
+
+    private mutating func answer(_ executed: Executed) {
+        switch executed {
+        case .number(let kept): answers.append(kept.result)
+        case .crowdedOut: answers.append(.failure(Self.crowdedOut))
+        case .answer(let revision, let bytes):
+            if answerBytes.isEmpty { answerBytes.reserveCapacity(answers.capacity) }
+            answerBytes.append(contentsOf: repeatElement([], count: answers.count - answerBytes.count))
+            answerBytes.append(bytes)
+            answerByteCount += bytes.count
+            answers.append(.success(revision))
         }
     }
 
-    private mutating func performOnce(
-        _ command: KeyValueCommand, _ session: WriteSequence
-    ) throws(StorageError) -> Result<UInt64, RequestError> {
+    /// The size that the next answer may have.
+    private var answerRoom: Int {
+        max(machine.limits.answerBytes - answerByteCount, ApplyLimits.smallAnswerBytes)
+    }
+
+    // MARK: sessions
+
+    private mutating func performOnce(_ command: KeyValueCommand, _ session: WriteSequence) throws(KeyspaceError) {
         guard let slot = machine.sessions.slot(of: session.client, at: time), let known = machine.sessions[slot] else {
-            return .failure(
-                .invalid(
-                    .sessionExpired,
-                    "session \(session.client) is unknown or over, this attempt wrote nothing; open a new one, and "
-                        + "read "
-                        + "before you write again if an earlier attempt was not answered"))
+            return refuse(
+                .sessionExpired,
+                "session \(session.client) is unknown or over, this attempt wrote nothing; open a new one, and read "
+                    + "before you write again if an earlier attempt was not answered")
         }
         if !touched.contains(slot) { touched.append(slot) }
         if session.sequence <= max(known.floor, session.acknowledged) {
             touch(slot, session)
-            return .failure(
-                .invalid(
-                    .sequenceForgotten,
-                    "write \(session.sequence) of session \(session.client) was answered before or is too old to tell; "
-                        + "this attempt wrote nothing"))
+            return refuse(
+                .sequenceForgotten,
+                "write \(session.sequence) of session \(session.client) was answered before or is too old to tell; "
+                    + "this attempt wrote nothing")
         }
         if let kept = known.answer(to: session.sequence) {
             touch(slot, session)
-            return kept.result
+            return try repeatAnswer(kept, slot: slot, to: command)
         }
-        var answer = try execute(command)
-        answer.sequence = session.sequence
+        let executed: Executed = try execute(command)
         touch(slot, session)
+        answer(executed)
+        // The command may have closed the session.
+        guard machine.sessions[slot] != nil else { return }
+        var kept: KeptAnswer
+        switch executed {
+        case .crowdedOut: return
+        case .number(let number): kept = number
+        case .answer(let revision, let bytes):
+            kept = KeptAnswer(.inRow, value: UInt64(bytes.count))
+            var row: [UInt8] = []
+            row.append(littleEndian: revision)
+            rows.batch.putRow(key: SessionTable.answerKey(slot, sequence: session.sequence), value: row + bytes)
+        }
+        kept.sequence = session.sequence
         let limit = machine.sessions.limits.answersMax
-        machine.sessions.update(slot) { $0.keep(answer, atMost: limit) }
-        return answer.result
+        machine.sessions.update(slot, into: &rows.batch) { $0.keep(kept, atMost: limit) }
+    }
+
+    private mutating func repeatAnswer(
+        _ kept: KeptAnswer, slot: Int, to command: KeyValueCommand
+    ) throws(KeyspaceError) {
+        let isRequest: Bool = if case .request = command.action { true } else { false }
+        guard isRequest == (kept.outcome == .inRow) else {
+            return refuse(
+                .sequenceForgotten,
+                "sequence \(kept.sequence) was used for another kind of write; this attempt wrote nothing")
+        }
+        guard isRequest else { return answer(.number(kept)) }
+        guard kept.value <= UInt64(answerRoom) else {
+            return answers.append(.failure(.unknown("there was no room for its answer; send it again")))
+        }
+        let row: [UInt8] = try rows.row(SessionTable.answerKey(slot, sequence: kept.sequence)) ?? []
+        var reader: ByteReader = ByteReader(row[...])
+        guard let revision = reader.read(UInt64.self) else { throw .storage(.damagedRow("a session's answer")) }
+        answer(.answer(revision: revision, bytes: Array(reader.rest)))
+    }
+
+    private mutating func refuse(_ reason: RequestError.Invalid, _ message: String) {
+        answers.append(.failure(.invalid(reason, message)))
     }
 
     private func touch(_ slot: Int, _ session: WriteSequence) {
-        machine.sessions.update(slot) { known in
+        machine.sessions.update(slot, into: &rows.batch) { known in
             known.lastIndex = index
             known.lastTime = max(known.lastTime, time)
-            known.forget(through: session.acknowledged)
+            return known.forget(through: session.acknowledged)
         }
     }
 
-    private mutating func execute(_ command: KeyValueCommand) throws(StorageError) -> KeptAnswer {
-        let next = first + UInt64(batch.count)
+    // MARK: commands
+
+    private mutating func execute(_ command: KeyValueCommand) throws(KeyspaceError) -> Executed {
+        let number: UInt64?
         switch command.action {
-        case .write(let writes):
-            batch.append(contentsOf: writes)
-            for write in writes { written[write.key] = .some(write.kind == .put ? write.value : nil) }
-            return KeptAnswer(.success, value: next)
-        case .increment(let key, let by):
-            let current = if let own = written[key] { own } else { try machine.store.get(key) }
-            guard let number = current.map({ Self.integer($0) }) ?? 0 else { return KeptAnswer(.notAnInteger) }
-            let (sum, overflow) = number.addingReportingOverflow(by)
-            guard !overflow else { return KeptAnswer(.outOfRange) }
-            let value = Array(String(sum).utf8)
-            try batch.put(key: key, value: value)
-            written[key] = value
-            return KeptAnswer(.success, value: UInt64(bitPattern: sum))
-        case .deleteCounting(let keys):
-            var count: UInt64 = 0
-            for key in keys {
-                let exists = if let own = written[key] { own != nil } else { try machine.store.get(key) != nil }
-                guard exists else { continue }
-                try batch.delete(key: key)
-                written[key] = .some(nil)
-                count += 1
-            }
-            return KeptAnswer(.success, value: count)
-        case .openSession:
-            try machine.sessions.open(client: next, index: index, time: time, into: &batch)
-            return KeptAnswer(.success, value: next)
-        case .openOwnedSession(let owner):
-            let client = owner.client(at: next)
-            try machine.sessions.open(client: client, index: index, time: time, into: &batch)
-            return KeptAnswer(.success, value: client)
+        case .write(let writes): number = try keys?.write(writes, deadline: nil) ?? append(writes)
+        case .expiringWrite(let writes, let milliseconds): number = try keys?.write(writes, endingIn: milliseconds)
+        case .increment(let key, let by): return .number(try increment(key, by: by))
+        case .deleteCounting(let names):
+            if keys != nil { number = try keys?.deleteCounting(names) } else { number = try deleteBare(names) }
+        case .upkeep(let upkeep): number = try keys?.perform(upkeep)
+        case .request(let request):
+            let room: Int = answerRoom
+            guard let answer = try keys?.perform(request, answerRoom: room) else { return .crowdedOut }
+            return .answer(revision: answer.revision, bytes: answer.bytes)
+        case .openSession: number = open(client: rows.nextSequence)
+        case .openOwnedSession(let owner): number = open(client: owner.client(at: rows.nextSequence))
         case .closeSession(let client):
-            try machine.sessions.close(client, into: &batch)
-            return KeptAnswer(.success, value: 0)
+            machine.sessions.close(client, into: &rows.batch)
+            number = 0
         }
+        // Only a list of the second form holds commands that need `keys`, and it has switched the store.
+        guard let number else { throw .refused(.invalid("the store keeps no revisions")) }
+        return .number(KeptAnswer(.success, value: number))
     }
 
-    /// A decimal number as increments write it: no sign but a minus, no leading zeros, no blanks, 64 bits.
-    private static func integer(_ bytes: [UInt8]) -> Int64? {
-        guard let number = Int64(String(decoding: bytes, as: UTF8.self)), Array(String(number).utf8) == bytes else {
-            return nil
+    private func open(client: UInt64) -> UInt64 {
+        machine.sessions.open(client: client, index: index, time: time, into: &rows.batch)
+        return client
+    }
+
+    private mutating func increment(_ key: [UInt8], by: Int64) throws(KeyspaceError) -> KeptAnswer {
+        guard key.count <= KeyValueLimits.keyBytesMax else { throw .refused(.tooLarge("the key is too long")) }
+        let current: [UInt8]? = if keys != nil { try keys?.beginEdit(of: key) } else { try rows.row(key) }
+        var answer: KeptAnswer = KeptAnswer(.notAnInteger)
+        var value: [UInt8]?
+        if let number = current.map({ DecimalInteger.parse($0) }) ?? 0 {
+            let (sum, overflow) = number.addingReportingOverflow(by)
+            answer = overflow ? KeptAnswer(.outOfRange) : KeptAnswer(.success, value: UInt64(bitPattern: sum))
+            if !overflow { value = Array(String(sum).utf8) }
         }
-        return number
+        if keys != nil {
+            try keys?.endEdit(of: key, value: value)
+        } else if let value {
+            rows.batch.putRow(key: key, value: value)
+        }
+        return answer
+    }
+
+    /// Writes to a store that keeps no revisions, where an operation's sequence stands for its revision.
+    private func append(_ writes: WriteBatch) -> UInt64 {
+        let first: UInt64 = rows.nextSequence
+        rows.batch.append(contentsOf: writes)
+        return first
+    }
+
+    /// Deletes from a store that keeps no revisions, and returns how many of the keys existed.
+    private func deleteBare(_ names: [[UInt8]]) throws(KeyspaceError) -> UInt64 {
+        var count: UInt64 = 0
+        for key in names where try rows.row(key) != nil {
+            rows.batch.deleteRow(key: key)
+            count += 1
+        }
+        return count
     }
 }

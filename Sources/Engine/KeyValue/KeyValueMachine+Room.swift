@@ -3,7 +3,7 @@ import Cluster
 import Storage
 
 extension KeyValueMachine {
-    /// Whether the payload contains a put or an increment.
+    /// Whether the payload contains a command that may store data.
     public func grows(by payload: [UInt8]) -> Bool {
         if CommandList.isList(payload) {
             return CommandList.decode(payload[...])?.commands.contains(where: \.grows) ?? false
@@ -13,11 +13,22 @@ extension KeyValueMachine {
 }
 
 extension KeyValueCommand {
-    fileprivate var grows: Bool {
+    var grows: Bool {
         switch action {
         case .write(let batch): batch.grows
-        case .increment: true
-        case .openSession, .openOwnedSession, .closeSession, .deleteCounting: false
+        case .increment, .expiringWrite: true
+        case .request(let request): request.grows
+        case .openSession, .openOwnedSession, .closeSession, .deleteCounting, .upkeep: false
+        }
+    }
+}
+
+extension KeyspaceRequest {
+    fileprivate var grows: Bool {
+        switch self {
+        case .transaction: canWrite && !onlyDeletes
+        case .grantLease: true
+        case .renewLease, .revokeLease, .describeLease, .listLeases, .compact, .setHistory: false
         }
     }
 }

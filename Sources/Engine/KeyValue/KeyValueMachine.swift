@@ -1,25 +1,39 @@
 // The key-value group's state machine. Entries are write batches or command lists; the store is an LSM tree (or a hash
 // log) without a log of its own. Only the leader reads a clock, to stamp its proposals, so replicas that applied the
-// same entries have the same keys and sessions.
+// same entries have the same rows. The first list of the second form switches the store to keys with revisions.
+import Base
 public import Cluster
 import FileIO
 import Raft
 import ReplicatedStore
 public import SegmentedLog
 public import Storage
-import Synchronization
 
 /// Applies the key-value group's entries to a store, and deduplicates session writes.
 public final class KeyValueMachine: StateMachine {
     let store: any KeyValueStore
     /// The results of the last applied command list; empty after a plain write batch.
     private(set) public var answers: [Result<UInt64, RequestError>] = []
+    /// The bytes of those results, by position. It ends with the last result that has bytes.
+    private(set) public var answerBytes: [[UInt8]] = []
+    /// What other threads may know of the keys without reading the store.
+    package let status: KeyspaceStatus
+    /// The newest changes, for watches.
+    package let changes: ChangeRing
     var sessions: SessionTable
-    /// Locked because the host's thread reads it while a worker applies entries.
-    private let clusterClock: Mutex<ClusterClock>
-    /// The last entry that `sessions` reflects.
+    /// Only tests use other limits than the defaults.
+    var limits: ApplyLimits = ApplyLimits()
+    /// The content of the store's state row; nil until the store keeps revisions.
+    private var state: KeyspaceState?
+    /// The running entry's writes, and the running command's. They are kept for their memory.
+    let rows: EntryRows
+    private let writer: CommandWriter
+    /// The last entry that `state` reflects, and `sessions` unless they must be read.
     private var applied: UInt64
     private var owedNanoseconds: UInt64 = 0
+    private let wallClock: @Sendable () -> Int64
+    /// The marker that this node proposes for the store's records.
+    private let marker: UInt64
 
     /// The store that sends and installs snapshots.
     public let snapshotStore: (any SnapshotStore)?
@@ -29,23 +43,52 @@ public final class KeyValueMachine: StateMachine {
 
     /// Creates the state machine and loads the sessions from the store.
     ///
-    /// `snapshots` is nil for a store that is never sent. `clock` returns monotonic nanoseconds and is read only while
-    /// this node leads.
-    public init(
+    /// `snapshots` is nil for a store that is never sent. `clock` returns monotonic nanoseconds; no applied state
+    /// depends on it, except through the time that this node writes into entries while it leads.
+    public convenience init(
         store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64
     ) throws(StorageError) {
-        self.store = store
-        self.diagnostics = diagnostics
-        snapshotStore = snapshots
-        applied = store.applied.index
-        sessions = try SessionTable(limits: limits, store: store)
-        clusterClock = Mutex(ClusterClock(start: sessions.latestTime, clock: clock))
+        try self.init(
+            store: store, snapshots: snapshots, limits: limits, diagnostics: diagnostics, clock: clock,
+            wallClock: WallClock.unixMilliseconds, seed: UInt64.random(in: 0...UInt64.max))
     }
 
-    /// Checks that the sessions can be loaded from a store.
+    /// - Parameters:
+    ///   - wallClock: Unix milliseconds, read only while this node leads.
+    ///   - seed: gives the marker of records, so clients must not be able to guess it.
+    package init(
+        store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
+        diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64,
+        wallClock: @escaping @Sendable () -> Int64, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes
+    ) throws(StorageError) {
+        let sessions: SessionTable = try SessionTable(limits: limits, store: store)
+        let stored: KeyspaceStatus.Stored = try KeyspaceStatus.Stored(store)
+        let rows: EntryRows = EntryRows(store)
+        self.store = store
+        self.diagnostics = diagnostics
+        self.wallClock = wallClock
+        status = KeyspaceStatus(clock: clock)
+        self.sessions = sessions
+        self.rows = rows
+        writer = CommandWriter(rows: rows)
+        changes = ChangeRing(bytesMax: ringBytes)
+        var random: SeededRandom = SeededRandom(seed: seed)
+        marker = max(random.next(), 1)
+        snapshotStore = snapshots
+        applied = stored.index
+        adopt(stored)
+        status.saw(time: sessions.latestTime)
+        // Readers see a received store before the host calls `didInstallSnapshot`.
+        (store as? SwitchableStore)?.observeReplacement { [status] (new) throws(StorageError) in
+            try status.learnMarker(from: new)
+        }
+    }
+
+    /// Checks that the sessions, the leases and the state of the keys can be loaded from a store.
     public static func check(_ store: any KeyValueStore) throws(StorageError) {
         _ = try SessionTable(limits: SessionLimits(), store: store)
+        _ = try KeyspaceStatus.Stored(store)
     }
 
     /// Key-value entries are command frames.
@@ -96,15 +139,30 @@ public final class KeyValueMachine: StateMachine {
         return joined.bytes
     }
 
-    /// Writes the leader's time into a command list. Plain write batches have no time.
+    /// Writes the leader's clocks into a command list. A plain write batch has no time, so with history, whose age is
+    /// bounded, it becomes a list.
     public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
-        guard CommandList.isList(payload) else { return }
-        CommandList.stamp(&payload, time: clusterClock.withLock { $0.now(term: term) })
+        let known: UInt64? = status.marker
+        guard CommandList.isList(payload) || known != nil && status.state?.hasHistory == true else { return }
+        let time: UInt64 = status.clusterTime(term: term)
+        guard known != nil || CommandList.usesKeyspace(payload) else { return CommandList.stamp(&payload, time: time) }
+        CommandList.stamp(
+            &payload, time: time,
+            keyspace: CommandList.KeyspaceStamp(unixMilliseconds: wallClock(), marker: known ?? marker))
     }
 
-    /// Makes the next command list reload the sessions.
+    /// Adopts the state of the new store, and makes the next command list reload the sessions.
     public func didInstallSnapshot(through index: UInt64) {
         mustReadSessions = true
+        // If the store can't be read, `applied` stays behind, so the next entry tries again and reports the error.
+        if let stored = status.takeReceived(at: index) ?? (try? KeyspaceStatus.Stored(store)) { adopt(stored) }
+    }
+
+    private func adopt(_ stored: KeyspaceStatus.Stored) {
+        state = stored.state
+        applied = stored.index
+        status.reset(to: stored)
+        changes.reset(to: stored.state?.revision ?? 0)
     }
 
     /// The most bytes that the host's thread applies in one turn.
@@ -113,26 +171,41 @@ public final class KeyValueMachine: StateMachine {
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
     public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
-        return !CommandList.isList(entry.payload)
-            || !mustReadSessions && store.applied.index == applied && !CommandList.readsStore(entry.payload)
+        guard store.applied.index == applied, state?.hasHistory != true else { return false }
+        guard CommandList.isList(entry.payload) else {
+            return state == nil || WriteBatch.hasOnlyPuts(encoded: entry.payload)
+        }
+        let keepsRevisions: Bool = state != nil || CommandList.usesKeyspace(entry.payload)
+        return !mustReadSessions && !CommandList.readsStore(entry.payload, deletesRead: keepsRevisions)
     }
 
     /// Applies an entry atomically and returns its first revision. An unreadable entry is reported and skipped.
     /// - Throws: `StateMachineFailure` if the store fails.
     public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
-        if !answers.isEmpty { answers = [] }
+        if !answers.isEmpty { (answers, answerBytes) = ([], []) }
         let position = LogPosition(index: entry.index, term: entry.term)
-        defer { owedNanoseconds += store.writeDelayNanoseconds(bytes: entry.payload.count) }
+        var writtenBytes: Int = entry.payload.count
+        defer { owedNanoseconds += store.writeDelayNanoseconds(bytes: writtenBytes) }
         do throws(StorageError) {
-            if CommandList.isList(entry.payload) {
-                guard let list = CommandList.decode(entry.payload) else { return try skip(entry, at: position) }
-                return try applyList(list, entry, at: position)
+            if store.applied.index != applied {
+                mustReadSessions = true
+                adopt(try KeyspaceStatus.Stored(store))
             }
-            guard let batch = try? WriteBatch(validating: Array(entry.payload)) else {
+            let isList: Bool = CommandList.isList(entry.payload)
+            if !isList, state == nil {
+                guard let batch = try? WriteBatch(validating: Array(entry.payload)) else {
+                    return try skip(entry, at: position)
+                }
+                let first = try store.apply(batch, at: position)
+                applied = entry.index
+                return .success(first)
+            }
+            defer { rows.removeAll() }
+            guard let first = isList ? try applyList(entry, at: position) : try applyPlain(entry, at: position) else {
                 return try skip(entry, at: position)
             }
-            let first = try store.apply(batch, at: position)
-            applied = entry.index
+            // History and deadlines make the store write more than the entry holds.
+            if state != nil { writtenBytes = rows.batch.bytes.count }
             return .success(first)
         } catch {
             throw StateMachineFailure("\(error)", scope: error.scope)
@@ -151,28 +224,68 @@ public final class KeyValueMachine: StateMachine {
         return .failure(Self.unreadable)
     }
 
-    private func applyList(
-        _ list: (time: UInt64, commands: [KeyValueCommand]), _ entry: CommittedEntry, at position: LogPosition
-    ) throws(StorageError) -> Result<UInt64, RequestError> {
-        if mustReadSessions || store.applied.index != applied {
-            mustReadSessions = false
-            sessions = try SessionTable(limits: sessions.limits, store: store)
-            clusterClock.withLock { [sessions] in $0.saw(sessions.latestTime) }
-        }
-        clusterClock.withLock { $0.saw(list.time) }
-        var run = CommandRun(machine: self, index: entry.index, time: list.time)
-        do throws(StorageError) {
-            for command in list.commands { try run.perform(command) }
-            try run.finish()
+    /// Applies a write batch to a store that keeps revisions. Returns the first revision; nil if it is unreadable.
+    private func applyPlain(_ entry: CommittedEntry, at position: LogPosition) throws(StorageError) -> UInt64? {
+        guard let state, let batch = try? WriteBatch(validating: Array(entry.payload)) else { return nil }
+        var keys: KeyspaceEntry = begin(entry, from: state, stamp: CommandList.Stamp(time: state.clusterTime))
+        do throws(KeyspaceError) {
+            _ = try keys.write(batch, deadline: nil)
         } catch {
-            switch error {
-            case .keyTooLong, .valueTooLong, .invalidBatch: return try skip(entry, at: position)
-            default: throw error
-            }
+            if case .storage(let failure) = error { throw failure }
+            return nil
         }
-        answers = run.answers
-        let first = try store.apply(run.batch, at: position)
-        applied = entry.index
-        return .success(first)
+        try commit(&keys, at: position)
+        return state.revision + 1
+    }
+
+    /// Returns the first revision; nil if the list is unreadable.
+    private func applyList(_ entry: CommittedEntry, at position: LogPosition) throws(StorageError) -> UInt64? {
+        guard let (stamp, commands) = CommandList.decode(entry.payload) else { return nil }
+        if mustReadSessions {
+            sessions = try SessionTable(limits: sessions.limits, store: store)
+            mustReadSessions = false
+            status.saw(time: sessions.latestTime)
+        }
+        status.saw(time: stamp.time)
+        // The first list of the second form switches the store.
+        let before: KeyspaceState? =
+            state ?? stamp.keyspace.map { KeyspaceState(marker: max($0.marker, 1), base: store.lastSequence) }
+        var run = CommandRun(
+            machine: self, keys: before.map { begin(entry, from: $0, stamp: stamp) }, index: entry.index,
+            time: stamp.time, answerCount: Int(CommandList.answerCount(of: commands)))
+        do throws(KeyspaceError) {
+            for command in commands { try run.perform(command) }
+        } catch {
+            if case .storage(let failure) = error { throw failure }
+            return nil
+        }
+        var keys: KeyspaceEntry? = run.finish()
+        (answers, answerBytes) = (run.answers, run.answerBytes)
+        guard let before, var keys = keys.take() else {
+            let first = try store.apply(rows.batch, at: position)
+            applied = entry.index
+            return first
+        }
+        try commit(&keys, at: position)
+        return before.revision + 1
+    }
+
+    private func begin(_ entry: CommittedEntry, from state: KeyspaceState, stamp: CommandList.Stamp) -> KeyspaceEntry {
+        KeyspaceEntry(
+            state: state, stamp: stamp, index: entry.index, payloadBytes: entry.payload.count, writer: writer,
+            limits: limits)
+    }
+
+    /// Writes the entry's rows to the store, and then tells readers and watches.
+    private func commit(_ keys: inout KeyspaceEntry, at position: LogPosition) throws(StorageError) {
+        keys.finish()
+        if keys.state != state { keys.state.put(into: &rows.batch) }
+        // A reader that meets a header must know the marker.
+        if state == nil { status.publish(marker: keys.state.marker) }
+        _ = try store.apply(rows.batch, at: position)
+        applied = position.index
+        if keys.state.revision != state?.revision { changes.append(keys.events, through: keys.state.revision) }
+        state = keys.state
+        status.update(to: keys.state, leases: keys.changedLeases, sweep: keys.sweepNews, deadlines: keys.deadlineCount)
     }
 }

@@ -50,24 +50,23 @@ struct SessionTable {
 
     subscript(slot: Int) -> ClientSession? { slots[slot] }
 
-    mutating func update(_ slot: Int, _ body: (inout ClientSession) -> Void) {
+    /// Changes a session. `body` returns the sequences of forgotten answers, whose rows `batch` then deletes.
+    mutating func update(_ slot: Int, into batch: inout WriteBatch, _ body: (inout ClientSession) -> [UInt64]) {
         guard var session = slots[slot] else { return }
         // Drop the stored reference during the mutation, to avoid a copy-on-write of the answers.
         slots[slot] = nil
-        body(&session)
+        for sequence in body(&session) { batch.deleteRow(key: Self.answerKey(slot, sequence: sequence)) }
         slots[slot] = session
     }
 
     /// Opens a session, evicting another one if needed, and adds its record to `batch`.
-    mutating func open(
-        client: UInt64, index: UInt64, time: UInt64, into batch: inout WriteBatch
-    ) throws(StorageError) {
+    mutating func open(client: UInt64, index: UInt64, time: UInt64, into batch: inout WriteBatch) {
         let slot = freeSlot(at: time)
-        if let old = slots[slot] { slotByClient[old.client] = nil }
+        empty(slot, into: &batch)
         let session = ClientSession(client: client, index: index, time: time)
         slots[slot] = session
         slotByClient[client] = slot
-        try batch.put(key: Self.key(slot), value: session.encoded)
+        batch.putRow(key: Self.key(slot), value: session.encoded)
     }
 
     /// Slots in use or used before; the caller stores it when it has grown.
@@ -79,10 +78,16 @@ struct SessionTable {
         return (countKey, value)
     }
 
-    mutating func close(_ client: UInt64, into batch: inout WriteBatch) throws(StorageError) {
-        guard let slot = slotByClient.removeValue(forKey: client) else { return }
-        slots[slot] = nil
-        try batch.delete(key: Self.key(slot))
+    mutating func close(_ client: UInt64, into batch: inout WriteBatch) {
+        guard let slot = slotByClient[client] else { return }
+        empty(slot, into: &batch)
+        batch.deleteRow(key: Self.key(slot))
+    }
+
+    private mutating func empty(_ slot: Int, into batch: inout WriteBatch) {
+        guard let old = slots[slot].take() else { return }
+        slotByClient[old.client] = nil
+        for sequence in old.answerRows { batch.deleteRow(key: Self.answerKey(slot, sequence: sequence)) }
     }
 
     /// Returns the lowest empty or expired slot, else a new slot, else the least recently used one.
@@ -109,6 +114,16 @@ struct SessionTable {
         var key = KeyValueLimits.reservedPrefix + Array("session/".utf8)
         // Big endian, so that the slots are in order.
         for shift in stride(from: 24, through: 0, by: -8) { key.append(UInt8(truncatingIfNeeded: slot >> shift)) }
+        return key
+    }
+
+    private static let answerPrefix: [UInt8] = KeyValueLimits.reservedPrefix + Array("answer/".utf8)
+
+    /// The row with the bytes of a kept answer.
+    static func answerKey(_ slot: Int, sequence: UInt64) -> [UInt8] {
+        var key: [UInt8] = answerPrefix
+        key.append(littleEndian: UInt32(truncatingIfNeeded: slot).byteSwapped)
+        key.append(littleEndian: sequence.byteSwapped)
         return key
     }
 }

@@ -1,0 +1,229 @@
+// Collects the writes of one command beside the entry's rows. Nothing reaches the batch before the command has
+// succeeded, so a refusal needs no undo. A key has one change, however often the command writes it.
+
+/// The keys as the running command sees them.
+final class CommandWriter: KeyspaceWriter {
+    /// What the command does to one key.
+    struct Change {
+        let key: [UInt8]
+        /// The record before the command; nil if there was none, or if it was not read. Without history it has no value.
+        var previous: KeyRecord?
+        var wasRead: Bool
+        /// Nil if the key is deleted.
+        var record: KeyRecord?
+    }
+
+    let rows: EntryRows
+    /// In the order of each key's first write.
+    private(set) var changes: [Change] = []
+    /// Whether all keys are deleted, without a change for each, before `changes` apply.
+    private(set) var isCleared: Bool = false
+
+    private var base: StoredKeyspace<EntryRows>
+    private var now: Int64 = .min
+    private var limits: ApplyLimits = ApplyLimits()
+    /// Empty while there are few changes. Only looked up.
+    private var places: [[UInt8]: Int] = [:]
+    /// The last record that was read from `base`, which a write often follows.
+    private var lastRead: (key: [UInt8], record: KeyRecord?)?
+    /// An estimate of what the changes add to the batch.
+    private var bytesWritten: Int = 0
+    private var start: Work = Work()
+
+    /// Up to this many changes are searched one by one.
+    private static let searchedMax: Int = 8
+    /// A key also stands in up to four derived rows.
+    private static let rowsPerKey: Int = 5
+    private static let overheadBytes: Int = 128
+
+    init(rows: EntryRows) {
+        self.rows = rows
+        base = StoredKeyspace(rows: rows, state: KeyspaceState(marker: 1, base: 0))
+    }
+
+    /// Starts a command.
+    func begin(at state: KeyspaceState, now: Int64, limits: ApplyLimits) {
+        removeAll()
+        base = StoredKeyspace(rows: rows, state: state)
+        (self.now, self.limits, start) = (now, limits, rows.work)
+    }
+
+    /// Drops all changes.
+    func removeAll() {
+        changes.removeAll(keepingCapacity: places.isEmpty)
+        (places, lastRead, bytesWritten, isCleared) = ([:], nil, 0, false)
+    }
+
+    /// Drops all changes, except that records past their deadline stay deleted: the command may have told of that.
+    func keepOnlyExpiries() {
+        let expired: [KeyRecord] = changes.compactMap(\.previous).filter { $0.isExpired(at: now) }
+        removeAll()
+        for record in expired { add(Change(key: record.key, previous: record, wasRead: true)) }
+    }
+
+    /// Whether the command has done as much as one step of a large deletion may.
+    var hasFilledStep: Bool {
+        let work: Work = rows.work
+        return Work(
+            rowsRead: work.rowsRead - start.rowsRead, bytesRead: work.bytesRead - start.bytesRead,
+            bytesWritten: bytesWritten
+        ).exceeds(limits.deletionStep)
+    }
+
+    // MARK: reading
+
+    var revision: UInt64 { base.revision }
+    var floor: UInt64 { base.floor }
+    var hasHistory: Bool { base.hasHistory }
+
+    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
+        guard revision == nil else { return try base.record(of: key, at: revision) }
+        if let place = place(of: key) { return changes[place].record }
+        return try storedRecord(of: key)
+    }
+
+    func forEachRecord(
+        from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
+        _ body: (KeyRecord) throws(KeyspaceError) -> Bool
+    ) throws(KeyspaceError) {
+        guard revision == nil else {
+            return try base.forEachRecord(from: from, to: to, at: revision, withValues: withValues, body)
+        }
+        let span: KeyRange = .span(from: from, to: to)
+        let own: [Change] = changes.filter { span.contains($0.key) }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        try rows.countWalk(over: changes.count, sorted: own.count)
+        var next: Int = 0
+        var continues: Bool = true
+        /// Visits the next of the command's own changes.
+        func visitOwn() throws(KeyspaceError) {
+            next += 1
+            guard var record = own[next - 1].record else { return }
+            if !withValues { record.value = [] }
+            continues = try body(record)
+        }
+        if !isCleared {
+            try base.forEachRecord(from: from, to: to, at: nil, withValues: withValues) {
+                (record) throws(KeyspaceError) in
+                while continues, next < own.count, !record.key.lexicographicallyPrecedes(own[next].key) {
+                    try visitOwn()
+                    if own[next - 1].key == record.key { return continues }
+                }
+                if continues { continues = try body(record) }
+                return continues
+            }
+        }
+        while continues, next < own.count { try visitOwn() }
+    }
+
+    func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
+        guard revision == nil, isCleared || !changes.isEmpty, limit > 0 else {
+            return try base.count(from: from, to: to, at: revision, limit: limit)
+        }
+        var count: Int = 0
+        try forEachRecord(from: from, to: to, at: nil, withValues: false) { (_) throws(KeyspaceError) in
+            count += 1
+            return count < limit
+        }
+        return count
+    }
+
+    func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
+        if isCleared || place(of: key).map({ changes[$0].record == nil }) == true { return revision + 1 }
+        return try base.lastDeletion(of: key)
+    }
+
+    // MARK: writing
+
+    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+        // A key may stay with a lease that is ending.
+        if lease != 0, try self.record(of: key, at: nil)?.lease != lease { _ = try base.liveLease(lease) }
+        var record: KeyRecord = KeyRecord(
+            key: key, value: value, modRevision: revision + 1, lease: lease, deadline: deadline)
+        if hasHistory { (record.createRevision, record.version) = (revision + 1, 1) }
+        if let place = place(of: key) {
+            if let own = changes[place].record {
+                (record.createRevision, record.version) = (own.createRevision, own.version)
+            }
+            bytesWritten += value.count - (changes[place].record?.value.count ?? 0)
+            changes[place].record = record
+            return try checkSize()
+        }
+        let reads: Bool = hasHistory || lease != 0 || lastRead?.key == key
+        let previous: KeyRecord? = reads ? try storedRecord(of: key) : nil
+        if hasHistory, let previous, !previous.isExpired(at: now) {
+            (record.createRevision, record.version) = (previous.createRevision, previous.version + 1)
+        }
+        add(Change(key: key, previous: previous, wasRead: reads, record: record))
+        try checkSize()
+    }
+
+    func delete(_ record: KeyRecord) throws(KeyspaceError) {
+        guard let place = place(of: record.key) else {
+            add(Change(key: record.key, previous: record, wasRead: true))
+            return try checkSize()
+        }
+        bytesWritten -= changes[place].record?.value.count ?? 0
+        changes[place].record = nil
+        guard !changes[place].wasRead else { return }
+        // A blind put came first. The deletion has an event only if the key existed before that.
+        var previous: KeyRecord? = try storedRecord(of: record.key)
+        previous?.value = []
+        (changes[place].previous, changes[place].wasRead) = (previous, true)
+    }
+
+    func deleteAll() throws(KeyspaceError) {
+        var records: [KeyRecord] = []
+        var bytes: Int = 0
+        var fits: Bool = true
+        try forEachRecord(from: [], to: nil, at: nil, withValues: hasHistory) { (record) throws(KeyspaceError) in
+            records.append(record)
+            bytes += Self.size(of: record.key) + record.value.count
+            fits =
+                records.count <= KeyspaceLimits.keysDeletedMax && bytes <= limits.deletionStep.bytesWritten
+                && !hasFilledStep
+            return fits
+        }
+        guard fits else {
+            removeAll()
+            isCleared = true
+            return
+        }
+        for record in records { try delete(record) }
+    }
+
+    /// Reads a record, and deletes it if it is past its deadline.
+    func liveRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
+        guard let record = try record(of: key, at: nil) else { return nil }
+        guard record.isExpired(at: now) else { return record }
+        try delete(record)
+        return nil
+    }
+
+    private func storedRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
+        guard !isCleared else { return nil }
+        if let lastRead, lastRead.key == key { return lastRead.record }
+        let record: KeyRecord? = try base.record(of: key, at: nil)
+        lastRead = (key, record)
+        return record
+    }
+
+    private func place(of key: [UInt8]) -> Int? {
+        places.isEmpty ? changes.firstIndex { $0.key == key } : places[key]
+    }
+
+    private func add(_ change: consuming Change) {
+        if !hasHistory { change.previous?.value = [] }
+        bytesWritten +=
+            Self.size(of: change.key) + (change.previous?.value.count ?? 0) + (change.record?.value.count ?? 0)
+        changes.append(change)
+        guard changes.count > Self.searchedMax else { return }
+        for place in places.count..<changes.count { places[changes[place].key] = place }
+    }
+
+    private func checkSize() throws(KeyspaceError) {
+        guard let limit = rows.limit, start.bytesWritten + bytesWritten > limit.bytesWritten else { return }
+        throw .refused(.tooLarge("the request writes or replaces too much for one step of the log; split it"))
+    }
+
+    private static func size(of key: [UInt8]) -> Int { key.count * rowsPerKey + overheadBytes }
+}

@@ -1,0 +1,149 @@
+// Writes and sweeps the history. Each change stands in a `changes` row, and the record that it replaced in an `old`
+// row. The floor rises at once; sweeps then delete the rows below it, a few at a time.
+import Storage
+
+/// What one entry has found out about the cluster time at which a sweep has work.
+struct SweepNews {
+    /// Nil if there is no work in sight.
+    var time: UInt64?
+    /// Whether `time` replaces what was known. If not, the earlier of the two counts.
+    var isComplete: Bool = false
+
+    mutating func add(_ other: UInt64) { time = min(time ?? other, other) }
+}
+
+/// The history's rows of one entry.
+struct HistoryWriter {
+    private(set) var news: SweepNews = SweepNews()
+    private let rows: EntryRows
+    private let limits: ApplyLimits
+    /// The changes that have no `changes` row yet.
+    private var pending: ChangesRow = ChangesRow(time: 0)
+    private var pendingKeyBytes: Int = 0
+    private var isFull: Bool = false
+
+    /// A `changes` row ends with the revision that brings its keys to this size.
+    private static let keyBytesPerRow: Int = 256 << 10
+    /// The keys of one revision must fit a row's value.
+    private static let keyBytesMax: Int = StorageLimits.valueBytesMax / 2
+    /// What a change counts besides its keys and the old value.
+    private static let overheadBytes: Int = 48
+    /// Rows may become this much too old, so that one sweep finds many.
+    private static let delayMilliseconds: UInt64 = 10_000
+
+    init(rows: EntryRows, limits: ApplyLimits) {
+        self.rows = rows
+        self.limits = limits
+    }
+
+    /// Adds a change of the newest revision.
+    /// - Returns: false if the entry is too large for it, and then also for all later ones.
+    mutating func add(_ change: CommandWriter.Change, state: KeyspaceState) -> Bool {
+        isFull = isFull || rows.batch.bytes.count > limits.historyBatchBytes || pendingKeyBytes > Self.keyBytesMax
+        guard !isFull else { return false }
+        var bytes: Int = change.key.count + Self.overheadBytes
+        if let previous = change.previous {
+            let row: [UInt8] = KeyspaceRows.old(change.key, endedBy: state.revision)
+            rows.batch.putRecord(previous, as: row, marker: state.marker)
+            bytes += row.count + previous.value.count
+        }
+        pending.changes.append(
+            ChangesRow.Change(revision: state.revision, kind: change.record == nil ? .delete : .put, key: change.key))
+        pending.bytes += UInt64(bytes)
+        pendingKeyBytes += change.key.count
+        return true
+    }
+
+    /// A row holds whole revisions, so it can only end here.
+    mutating func endRevision(state: inout KeyspaceState) {
+        if pending.changes.count >= limits.changesPerStep || pendingKeyBytes >= Self.keyBytesPerRow {
+            flush(state: &state)
+        }
+    }
+
+    /// Writes the `changes` row of the changes so far.
+    mutating func flush(state: inout KeyspaceState) {
+        guard !pending.changes.isEmpty else { return }
+        pending.time = state.clusterTime
+        rows.batch.putRow(key: KeyspaceRows.changes(through: pending.revision), value: pending.encoded)
+        state.historyBytes = state.historyBytes.addingClamped(pending.bytes)
+        let isDue: Bool = state.historyBytes > limits.historyBytes || pending.revision < state.floor
+        news.add(isDue ? 0 : sweepTime(of: pending))
+        (pending, pendingKeyBytes) = (ChangesRow(time: 0), 0)
+    }
+
+    mutating func raiseFloor(to revision: UInt64, state: inout KeyspaceState) {
+        state.floor = revision
+        if state.historyBytes > 0 { news.add(0) }
+    }
+
+    mutating func compact(to revision: UInt64, state: inout KeyspaceState) throws(KeyspaceError) {
+        guard state.hasHistory else { throw .refused(.historyIsOff) }
+        guard revision <= state.revision else { throw .refused(.futureRevision) }
+        guard revision > state.floor else { throw .refused(.compacted(floor: state.floor)) }
+        raiseFloor(to: revision, state: &state)
+    }
+
+    /// Deletes the whole history.
+    mutating func removeAll(state: inout KeyspaceState) {
+        for span in [KeyspaceRows.oldRows, KeyspaceRows.changesRows] {
+            rows.batch.deleteRows(from: span.from, to: span.to)
+        }
+        (state.floor, state.sweptThrough, state.historyBytes) = (state.revision, state.revision, 0)
+        (pending, pendingKeyBytes, news) = (ChangesRow(time: 0), 0, SweepNews(isComplete: true))
+    }
+
+    /// Raises the floor past the oldest rows that are beyond a limit, and deletes some rows below the floor.
+    ///
+    /// The floor only rises to a revision that is itself too old. So each state that was the newest within the age
+    /// limit can be read, however long the store was idle before.
+    mutating func sweep(state: inout KeyspaceState) throws(KeyspaceError) {
+        flush(state: &state)
+        news = SweepNews(isComplete: true)
+        guard state.hasHistory else { return }
+        // Going a little below the limit lets several entries pass before the next sweep.
+        let target: UInt64 = limits.historyBytes - limits.historyBytes / 64
+        var (floor, bytes): (UInt64, UInt64) = (state.floor, state.historyBytes)
+        var passed: [ChangesRow] = []
+        var changeCount: Int = 0
+        var next: UInt64?
+        let start: Int = rows.work.bytesRead
+        try StoredKeyspace(rows: rows, state: state).forEachChangesRow { (row) throws(KeyspaceError) in
+            if row.revision > floor {
+                let isOld: Bool = state.clusterTime > row.time.addingClamped(limits.historyMilliseconds)
+                guard isOld || bytes > target else {
+                    next = sweepTime(of: row)
+                    return false
+                }
+                floor = row.revision
+            }
+            passed.append(row)
+            bytes -= min(bytes, row.bytes)
+            changeCount += row.changes.count
+            // The last row may be the one at the floor, which stays.
+            let isLarge: Bool =
+                changeCount >= limits.changesPerStep || rows.work.bytesRead - start >= Self.keyBytesPerRow
+            if isLarge, passed.count > 1 { next = 0 }
+            return next == nil
+        }
+        news.time = next
+        state.floor = min(floor, state.revision)
+        for row in passed where row.revision < state.floor {
+            for change in row.changes {
+                rows.batch.deleteRow(key: KeyspaceRows.old(change.key, endedBy: change.revision))
+            }
+            rows.batch.deleteRow(key: KeyspaceRows.changes(through: row.revision))
+            state.historyBytes -= min(state.historyBytes, row.bytes)
+            state.sweptThrough = row.revision
+        }
+    }
+
+    private func sweepTime(of row: ChangesRow) -> UInt64 {
+        row.time.addingClamped(limits.historyMilliseconds + Self.delayMilliseconds)
+    }
+}
+
+extension UInt64 {
+    /// The sum, or the largest number. Times come from the log, where a peer may have written any value.
+    func addingClamped(_ other: UInt64) -> UInt64 { self + Swift.min(other, .max - self) }
+}

@@ -1,0 +1,315 @@
+// Applies the commands of one entry to a store that keeps revisions. It turns each command's changes into records,
+// derived rows and events. It depends only on the rows and on the entry, so all replicas write the same batch.
+import Storage
+
+/// The keys while one entry is applied.
+struct KeyspaceEntry {
+    private(set) var state: KeyspaceState
+    /// For the watches.
+    private(set) var events: ChangeList
+    /// For ``KeyspaceStatus``, in order.
+    private(set) var changedLeases: [LeaseChange] = []
+    /// The `due` rows that the entry has written.
+    private(set) var deadlineCount: UInt64 = 0
+
+    /// The Unix time by which deadlines are judged. In an entry that has none, no deadline passes.
+    private let now: Int64
+    private let index: UInt64
+    private let rows: EntryRows
+    private let writer: CommandWriter
+    private let limits: ApplyLimits
+    private var history: HistoryWriter
+    /// Whether changes of this entry are missing from the history.
+    private var hasLostHistory: Bool = false
+    /// Memory for the keys of `due` rows.
+    private var dueRow: [UInt8] = []
+
+    init(
+        state: KeyspaceState, stamp: CommandList.Stamp, index: UInt64, payloadBytes: Int, writer: CommandWriter,
+        limits: ApplyLimits
+    ) {
+        self.state = state
+        self.state.clusterTime = max(state.clusterTime, stamp.time)
+        self.index = index
+        self.writer = writer
+        self.limits = limits
+        now = stamp.keyspace?.unixMilliseconds ?? .min
+        rows = writer.rows
+        history = HistoryWriter(rows: writer.rows, limits: limits)
+        events = ChangeList(after: state.revision, reserving: payloadBytes + payloadBytes / 4 + 16)
+    }
+
+    /// What the entry has found out about the next sweep of the history.
+    var sweepNews: SweepNews { history.news }
+
+    /// Ends the entry. The caller writes ``state``.
+    mutating func finish() {
+        history.flush(state: &state)
+        if hasLostHistory { startHistoryAgain() }
+    }
+
+    // MARK: plain writes
+
+    /// Applies puts whose keys end after a time, and returns the first one's revision.
+    mutating func write(_ batch: WriteBatch, endingIn milliseconds: Int64) throws(KeyspaceError) -> UInt64 {
+        let (deadline, overflow): (Int64, Bool) = now.addingReportingOverflow(milliseconds)
+        return try write(batch, deadline: overflow ? .max : deadline)
+    }
+
+    /// Applies puts and deletes, each under a revision of its own, and returns the first of those.
+    mutating func write(_ batch: WriteBatch, deadline: Int64?) throws(KeyspaceError) -> UInt64 {
+        let first: UInt64 = state.revision + 1
+        try batch.forEachOperation { (kind, key, value) throws(KeyspaceError) in
+            guard kind != .deleteRange, KeyValueLimits.check(key: key, valueBytes: value.count) == nil else {
+                throw Self.forbidden
+            }
+            if kind == .put, !state.hasHistory { return putBlind(key: key, value: value, deadline: deadline) }
+            begin()
+            if kind == .put {
+                try writer.put(key: [UInt8](key), value: [UInt8](value), lease: 0, deadline: deadline)
+            } else if let record = try writer.record(of: [UInt8](key), at: nil) {
+                try writer.delete(record)
+            }
+            if !commit() { state.revision += 1 }
+        }
+        return first
+    }
+
+    /// Writes a record without reading or allocating.
+    private mutating func putBlind(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
+        state.revision += 1
+        let header: RecordHeader = RecordHeader(modRevision: state.revision, deadline: deadline)
+        rows.batch.putRecord(key: key, header: header, marker: state.marker, value: value)
+        if let deadline { putDue(key, deadline: deadline) }
+        events.put(key: key, value: value, revision: state.revision, deadline: deadline)
+    }
+
+    /// Deletes keys under one revision, and returns how many of them existed.
+    mutating func deleteCounting(_ keys: [[UInt8]]) throws(KeyspaceError) -> UInt64 {
+        begin()
+        var count: UInt64 = 0
+        for key in keys {
+            guard let record = try writer.liveRecord(of: key) else { continue }
+            try writer.delete(record)
+            count += 1
+        }
+        commit()
+        return count
+    }
+
+    /// Reads a value that ``endEdit(of:value:)`` may replace.
+    mutating func beginEdit(of key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
+        guard KeyValueLimits.check(key: key) == nil else { throw Self.forbidden }
+        begin()
+        return try writer.liveRecord(of: key)?.value
+    }
+
+    /// Replaces the value, unless `value` is nil. The key keeps its deadline and its lease.
+    mutating func endEdit(of key: [UInt8], value: [UInt8]?) throws(KeyspaceError) {
+        if let value {
+            let old: KeyRecord? = try writer.record(of: key, at: nil)
+            try writer.put(key: key, value: value, lease: old?.lease ?? 0, deadline: old?.deadline)
+        }
+        commit()
+    }
+
+    /// What a leader never proposes.
+    private static var forbidden: KeyspaceError { .refused(.invalid("the write is not allowed")) }
+
+    // MARK: requests
+
+    /// Performs a request, and returns its encoded answer.
+    /// - Returns: nil if the entry has no room left for the request or its answer. No live key has changed then.
+    mutating func perform(
+        _ request: KeyspaceRequest, answerRoom: Int
+    ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
+        let work: Work = rows.work
+        let isCrowded: Bool = work.exceeds(limits.entry)
+        if isCrowded, work.exceeds(limits.entry + limits.entry), request.readsStore || state.hasHistory { return nil }
+        rows.limit = work + (isCrowded ? limits.smallRequest : limits.request)
+        defer { rows.limit = nil }
+        begin()
+        var outcome: KeyspaceAnswer.Outcome
+        do throws(KeyspaceError) {
+            if let problem = request.problem { throw .refused(problem) }
+            outcome = try evaluate(request)
+        } catch {
+            guard case .refused(let refusal) = error else { throw error }
+            if isCrowded, case .tooLarge = refusal { return nil }
+            writer.keepOnlyExpiries()
+            outcome = .refused(refusal)
+        }
+        let revision: UInt64 = state.revision + (writer.isCleared ? 2 : writer.changes.isEmpty ? 0 : 1)
+        let bytes: [UInt8] = KeyspaceAnswer(revision: revision, now: now, outcome: outcome).encoded
+        // Only a transaction's answer can be large, and its changes are all in the writer.
+        guard bytes.count <= answerRoom else { return nil }
+        commit()
+        return (revision, bytes)
+    }
+
+    /// A refusal is thrown before anything but the writer has changed.
+    private mutating func evaluate(_ request: KeyspaceRequest) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        switch request {
+        case .transaction(let transaction): return try transaction.apply(to: writer, now: now)
+        case .grantLease(let id, let seconds):
+            return describe(try leases.grant(id: id, seconds: seconds), isNew: true)
+        case .renewLease(let id): return describe(try leases.renew(id), isNew: false)
+        case .revokeLease(let id, let within): note(try leases.revoke(id, within: within))
+        case .compact(let revision): try history.compact(to: revision, state: &state)
+        case .setHistory(let isOn):
+            guard isOn != state.hasHistory else { break }
+            state.hasHistory = isOn
+            if isOn { startHistoryAgain() } else { history.removeAll(state: &state) }
+        case .describeLease, .listLeases: throw .refused(.invalid("leases are read without the log"))
+        }
+        return .done
+    }
+
+    // MARK: upkeep
+
+    /// Returns the entry's Unix time.
+    mutating func perform(_ upkeep: Upkeep) throws(KeyspaceError) -> UInt64 {
+        // Whoever proposed it sees that it is still needed, and proposes it again.
+        guard !rows.work.exceeds(limits.entry + limits.entry) else { return UInt64(bitPattern: now) }
+        begin()
+        switch upkeep {
+        case .tick: break
+        case .expire(let keys): try expire(keys)
+        case .expireLease(let id, let renewal):
+            if let change = try leases.expire(id, renewal: renewal) { note(change) }
+            commit()
+        case .sweepHistory: try history.sweep(state: &state)
+        }
+        return UInt64(bitPattern: now)
+    }
+
+    private mutating func expire(_ keys: [DueKey]) throws(KeyspaceError) {
+        var stale: [DueKey] = []
+        for due in keys where !writer.hasFilledStep {
+            guard KeyValueLimits.check(key: due.key) == nil else { throw Self.forbidden }
+            let record: KeyRecord? = try writer.record(of: due.key, at: nil)
+            if let record, record.isExpired(at: now) { try writer.delete(record) }
+            // The row of the record's own deadline goes with the record.
+            if due.deadline < now, due.deadline != record?.deadline { stale.append(due) }
+        }
+        for due in stale { rows.batch.deleteRow(key: due.row) }
+        commit()
+        state.firstDue = try StoredKeyspace(rows: rows, state: state).nextDue()
+    }
+
+    // MARK: leases
+
+    private var leases: LeaseWriter {
+        LeaseWriter(keys: StoredKeyspace(rows: rows, state: state), writer: writer, index: index, limits: limits)
+    }
+
+    private mutating func describe(_ lease: LeaseRow, isNew: Bool) -> KeyspaceAnswer.Outcome {
+        if isNew { state.leaseCount += 1 }
+        note(.stored(lease))
+        return .lease(lease.description(at: state.clusterTime))
+    }
+
+    private mutating func note(_ change: LeaseChange) {
+        switch change {
+        case .stored(let lease): rows.batch.putRow(key: KeyspaceRows.lease(lease.id), value: lease.encoded)
+        case .ended(let id):
+            rows.batch.deleteRow(key: KeyspaceRows.lease(id))
+            state.leaseCount -= min(1, state.leaseCount)
+        }
+        changedLeases.append(change)
+    }
+
+    // MARK: from changes to rows
+
+    private func begin() { writer.begin(at: state, now: now, limits: limits) }
+
+    /// Gives the writer's changes the next revision. Returns false if there are none.
+    @discardableResult
+    private mutating func commit() -> Bool {
+        guard writer.isCleared || !writer.changes.isEmpty else { return false }
+        state.revision += 1
+        if writer.isCleared { deleteAllRows() }
+        for change in writer.changes {
+            store(change)
+            if !writer.isCleared { report(change) }
+        }
+        if writer.isCleared { startHistoryAgain() }
+        history.endRevision(state: &state)
+        writer.removeAll()
+        return true
+    }
+
+    /// Writes a record with its `due` and `attached` rows. Those of the replaced record go, if it was read.
+    private mutating func store(_ change: CommandWriter.Change) {
+        let (key, old, new): ([UInt8], KeyRecord?, KeyRecord?) = (change.key, change.previous, change.record)
+        if let new {
+            rows.batch.putRecord(new, as: key, marker: state.marker)
+        } else {
+            if old != nil { rows.batch.deleteRow(key: key) }
+            rows.batch.putRow(
+                key: KeyspaceRows.deleted(bucket: KeyspaceRows.deletionBucket(of: key)),
+                value: KeyspaceRows.deletedValue(state.revision))
+        }
+        if old?.deadline != new?.deadline {
+            if let deadline = old?.deadline { rows.batch.deleteRow(key: KeyspaceRows.due(key, deadline: deadline)) }
+            // The buffer is copied.
+            if let deadline = new?.deadline { key.withUnsafeBytes { putDue($0, deadline: deadline) } }
+        }
+        let (oldLease, newLease): (Int64, Int64) = (old?.lease ?? 0, new?.lease ?? 0)
+        guard oldLease != newLease else { return }
+        if oldLease != 0 { rows.batch.deleteRow(key: KeyspaceRows.attached(key, to: oldLease)) }
+        if newLease != 0 { rows.batch.putRow(key: KeyspaceRows.attached(key, to: newLease), value: []) }
+    }
+
+    private mutating func putDue(_ key: UnsafeRawBufferPointer, deadline: Int64) {
+        let position: DuePosition = DuePosition(key, deadline: deadline)
+        KeyspaceRows.due(key, at: position, into: &dueRow)
+        rows.batch.putRow(key: dueRow, value: [])
+        state.noteDue(position)
+        deadlineCount += 1
+    }
+
+    /// Adds a change to the history and to the events.
+    private mutating func report(_ change: CommandWriter.Change) {
+        guard change.previous != nil || change.record != nil else { return }
+        if state.hasHistory, !history.add(change, state: state) {
+            hasLostHistory = true
+            state.floor = state.revision
+            return events.interrupt(at: state.revision)
+        }
+        let previous: KeyRecord? = state.hasHistory ? change.previous : nil
+        if let record = change.record {
+            events.put(record, previous: previous)
+        } else {
+            events.delete(key: change.key, revision: state.revision, previous: previous)
+        }
+    }
+
+    private mutating func deleteAllRows() {
+        for span in KeyspaceRows.userSpans + [KeyspaceRows.dueRows, KeyspaceRows.attachedRows] {
+            rows.batch.deleteRows(from: span.from, to: span.to)
+        }
+        if state.hasHistory { history.removeAll(state: &state) }
+        state.firstDue = nil
+        state.deletedAllAt = state.revision
+        events.interrupt(at: state.revision)
+    }
+
+    /// Takes an empty revision for the floor, whose events must all be known.
+    private mutating func startHistoryAgain() {
+        state.revision += 1
+        history.raiseFloor(to: state.revision, state: &state)
+    }
+}
+
+extension WriteBatch {
+    /// Adds a row that holds a record with its header.
+    mutating func putRecord(_ record: KeyRecord, as row: [UInt8], marker: UInt64) {
+        // Both buffers are copied.
+        row.withUnsafeBytes { row in
+            record.value.withUnsafeBytes {
+                putRecord(key: row, header: RecordHeader(record), marker: marker, value: $0)
+            }
+        }
+    }
+}
