@@ -51,7 +51,8 @@ package enum KeyRange: Hashable, Sendable {
     package func contains(_ key: [UInt8]) -> Bool {
         switch self {
         case .key(let own): own == key
-        case .span(let from, let to): !key.lexicographicallyPrecedes(from) && to.map(key.lexicographicallyPrecedes) ?? true
+        case .span(let from, let to):
+            !key.lexicographicallyPrecedes(from) && to.map(key.lexicographicallyPrecedes) ?? true
         }
     }
 }

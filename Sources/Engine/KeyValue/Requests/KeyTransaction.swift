@@ -6,11 +6,18 @@ package struct KeyTransaction: Hashable, Sendable {
     package var comparisons: [KeyComparison]
     package var success: [TransactionStep]
     package var failure: [TransactionStep]
+    /// Whether the comparisons of a nested transaction see the steps before it, as a command in Redis's MULTI does.
+    /// Otherwise they are judged together with those of the enclosing transaction, as in etcd.
+    package var seesEarlierSteps: Bool
 
-    package init(if comparisons: [KeyComparison] = [], then success: [TransactionStep], else failure: [TransactionStep] = []) {
+    package init(
+        if comparisons: [KeyComparison] = [], then success: [TransactionStep], else failure: [TransactionStep] = [],
+        seesEarlierSteps: Bool = false
+    ) {
         self.comparisons = comparisons
         self.success = success
         self.failure = failure
+        self.seesEarlierSteps = seesEarlierSteps
     }
 }
 
@@ -43,7 +50,7 @@ package struct KeyComparison: Hashable, Sendable {
     }
 }
 
-/// When a key ends. A time that has passed deletes the key.
+/// When a key ends. A time that is not in the future ends it at once.
 package enum KeyExpiry: Hashable, Sendable {
     case never
     /// As the key has it.
@@ -163,7 +170,8 @@ package struct RangePage: Hashable, Sendable {
     package var records: [KeyRecord]
     /// With `countsAll` or `.count`, the keys of the range; else those returned.
     package var count: Int
-    /// Where the next page begins, if the limit or the size of an answer ended this one. A page may be short.
+    /// Where the next page begins, if the limit or the size of an answer ended this one. A page may be short. In any
+    /// order but that of ascending keys, it is the key of the first record that was left out.
     package var next: [UInt8]?
 
     package init(records: [KeyRecord] = [], count: Int = 0, next: [UInt8]? = nil) {

@@ -93,7 +93,7 @@ package enum KeyspaceError: Error, Sendable {
 
 /// Keys with revisions, on one node. Completions run on any thread or inside the call, and must not block.
 package protocol KeyspaceService: AnyObject, Sendable {
-    /// Performs a request. `consistency` is for those that can't write; with a `session`, the others apply at most once.
+    /// Performs a request. `consistency` is for reads. With a `session`, a write applies at most once.
     func perform(
         _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)

@@ -11,7 +11,7 @@ protocol KeyspaceReader {
     /// The record of a key. `revision` is nil for the newest state, else within `floor...revision`.
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord?
 
-    /// Visits the records from `from` to `to` (excluded; nil for no end) in ascending order, until `body` returns false.
+    /// Visits the records from `from` to `to` (excluded; nil for no end), ascending, until `body` returns false.
     func forEachRecord(
         from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
         _ body: (KeyRecord) throws(KeyspaceError) -> Bool

@@ -1,0 +1,121 @@
+// The fields of encoded requests and answers: bytes, LEB128 varints, zigzag varints for signed numbers, and byte
+// strings with their length in front. An optional field follows a byte that is 0 or 1. Reading trusts nothing.
+import Base
+
+/// Appends fields to an array.
+struct KeyspaceFieldWriter {
+    var bytes: [UInt8] = []
+
+    /// Lends a writer that appends to `bytes`, without copying them.
+    static func append(to bytes: inout [UInt8], _ body: (inout KeyspaceFieldWriter) -> Void) {
+        var writer: KeyspaceFieldWriter = KeyspaceFieldWriter()
+        swap(&writer.bytes, &bytes)
+        body(&writer)
+        swap(&writer.bytes, &bytes)
+    }
+
+    mutating func choice(_ value: some RawRepresentable<UInt8>) { bytes.append(value.rawValue) }
+
+    mutating func flag(_ value: Bool) { bytes.append(value ? 1 : 0) }
+
+    mutating func number(_ value: UInt64) { bytes.append(varint: value) }
+
+    mutating func signed(_ value: Int64) { number(UInt64(bitPattern: (value << 1) ^ (value >> 63))) }
+
+    mutating func integer(_ value: Int) { signed(Int64(value)) }
+
+    mutating func string(_ value: [UInt8]) { bytes.append(lengthPrefixed: value) }
+
+    mutating func optional<Value>(_ value: Value?, _ write: (inout KeyspaceFieldWriter, Value) -> Void) {
+        flag(value != nil)
+        if let value { write(&self, value) }
+    }
+
+    mutating func list<Value>(_ values: [Value], _ write: (inout KeyspaceFieldWriter, Value) -> Void) {
+        number(UInt64(values.count))
+        for value in values { write(&self, value) }
+    }
+}
+
+/// Reads what ``KeyspaceFieldWriter`` wrote.
+struct KeyspaceFieldReader {
+    struct Malformed: Error {}
+
+    private var rest: ArraySlice<UInt8>
+    /// The comparisons, steps or results that may still follow. They take far more room in memory than encoded.
+    private var partsLeft: Int = KeyspaceLimits.stepsMax
+
+    /// What `body` reads; nil if it fails or leaves bytes over.
+    static func whole<Value>(
+        _ bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
+    ) -> Value? {
+        var reader: KeyspaceFieldReader = KeyspaceFieldReader(bytes)
+        guard let value = try? body(&reader), reader.rest.isEmpty else { return nil }
+        return value
+    }
+
+    private init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
+
+    private mutating func byte() throws -> UInt8 {
+        guard let value = rest.popFirst() else { throw Malformed() }
+        return value
+    }
+
+    mutating func flag() throws -> Bool {
+        let value: UInt8 = try byte()
+        guard value <= 1 else { throw Malformed() }
+        return value == 1
+    }
+
+    mutating func choice<Choice: RawRepresentable<UInt8>>() throws -> Choice {
+        guard let value = Choice(rawValue: try byte()) else { throw Malformed() }
+        return value
+    }
+
+    mutating func number() throws -> UInt64 {
+        var value: UInt64 = 0
+        for shift in stride(from: 0, through: 63, by: 7) {
+            let next: UInt8 = try byte()
+            guard shift < 63 || next <= 1 else { break }
+            value |= UInt64(next & 0x7F) << shift
+            if next < 0x80 { return value }
+        }
+        throw Malformed()
+    }
+
+    mutating func signed() throws -> Int64 {
+        let value: UInt64 = try number()
+        return Int64(value >> 1) ^ -Int64(value & 1)
+    }
+
+    mutating func integer() throws -> Int { Int(try signed()) }
+
+    mutating func string() throws -> [UInt8] {
+        let count: Int = try length()
+        defer { rest = rest.dropFirst(count) }
+        return Array(rest.prefix(count))
+    }
+
+    mutating func optional<Value>(_ read: (inout KeyspaceFieldReader) throws -> Value) throws -> Value? {
+        try flag() ? read(&self) : nil
+    }
+
+    mutating func list<Value>(_ read: (inout KeyspaceFieldReader) throws -> Value) throws -> [Value] {
+        var values: [Value] = []
+        for _ in 0..<(try length()) { values.append(try read(&self)) }
+        return values
+    }
+
+    /// Counts one comparison, step or result against ``KeyspaceLimits/stepsMax``.
+    mutating func countPart() throws {
+        guard partsLeft > 0 else { throw Malformed() }
+        partsLeft -= 1
+    }
+
+    /// The length of a string or a list, whose elements take at least one byte each.
+    private mutating func length() throws -> Int {
+        let count: UInt64 = try number()
+        guard count <= UInt64(rest.count) else { throw Malformed() }
+        return Int(count)
+    }
+}

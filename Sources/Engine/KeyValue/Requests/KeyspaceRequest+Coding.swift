@@ -1,0 +1,328 @@
+// A request as it stands in the log. Docs/Formats/key-value-requests.md has the layout.
+
+extension KeyspaceRequest {
+    package var encoded: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(byteCount)
+        encode(into: &bytes)
+        return bytes
+    }
+
+    package func encode(into bytes: inout [UInt8]) {
+        KeyspaceFieldWriter.append(to: &bytes) { $0.request(self) }
+    }
+
+    /// Nil if the bytes are not exactly one request. The request may still have a ``problem``.
+    package static func decode(_ bytes: ArraySlice<UInt8>) -> KeyspaceRequest? {
+        KeyspaceFieldReader.whole(bytes) { try $0.request() }
+    }
+
+    /// The ``readsStore`` of an encoded request, from its first byte.
+    package static func readsStore(encoded: ArraySlice<UInt8>) -> Bool {
+        encoded.first != RequestKind.blindTransaction.rawValue
+    }
+}
+
+private enum RequestKind: UInt8 {
+    case transaction, blindTransaction, grantLease, renewLease, revokeLease, describeLease, listLeases, compact
+    case setHistory
+}
+
+private enum StepKind: UInt8 {
+    case range, put, delete, deleteAll, increment, incrementDecimal, append, overwrite, expire, copy, anyKey
+    case transaction
+}
+
+private enum TargetKind: UInt8 { case value, modRevision, createRevision, version, lease, lastChange }
+
+private enum ExpiryKind: UInt8 { case never, unchanged, after, at }
+
+private enum ConditionKind: UInt8 { case always, absent, present, value }
+
+extension KeyspaceFieldWriter {
+    fileprivate mutating func request(_ request: KeyspaceRequest) {
+        switch request {
+        case .transaction(let own):
+            choice(request.readsStore ? RequestKind.transaction : RequestKind.blindTransaction)
+            transaction(own)
+        case .grantLease(let id, let seconds):
+            choice(RequestKind.grantLease)
+            signed(id)
+            signed(seconds)
+        case .renewLease(let id):
+            choice(RequestKind.renewLease)
+            signed(id)
+        case .revokeLease(let id, let within):
+            choice(RequestKind.revokeLease)
+            signed(id)
+            optional(within) { writer, ranges in writer.list(ranges) { $0.range($1) } }
+        case .describeLease(let id, let withKeys):
+            choice(RequestKind.describeLease)
+            signed(id)
+            flag(withKeys)
+        case .listLeases:
+            choice(RequestKind.listLeases)
+        case .compact(let revision):
+            choice(RequestKind.compact)
+            number(revision)
+        case .setHistory(let isOn):
+            choice(RequestKind.setHistory)
+            flag(isOn)
+        }
+    }
+
+    private mutating func transaction(_ transaction: KeyTransaction) {
+        list(transaction.comparisons) { $0.comparison($1) }
+        list(transaction.success) { $0.step($1) }
+        list(transaction.failure) { $0.step($1) }
+        flag(transaction.seesEarlierSteps)
+    }
+
+    private mutating func comparison(_ comparison: KeyComparison) {
+        range(comparison.range)
+        choice(comparison.relation)
+        switch comparison.target {
+        case .value(let value):
+            choice(TargetKind.value)
+            string(value)
+        case .modRevision(let revision):
+            choice(TargetKind.modRevision)
+            number(revision)
+        case .createRevision(let revision):
+            choice(TargetKind.createRevision)
+            number(revision)
+        case .version(let version):
+            choice(TargetKind.version)
+            number(version)
+        case .lease(let id):
+            choice(TargetKind.lease)
+            signed(id)
+        case .lastChange(let revision):
+            choice(TargetKind.lastChange)
+            number(revision)
+        }
+    }
+
+    private mutating func step(_ step: TransactionStep) {
+        switch step {
+        case .range(let own):
+            choice(StepKind.range)
+            query(own)
+        case .put(let own):
+            choice(StepKind.put)
+            put(own)
+        case .delete(let keys, let ifValue, let returnsPrevious):
+            choice(StepKind.delete)
+            range(keys)
+            optional(ifValue) { $0.string($1) }
+            flag(returnsPrevious)
+        case .deleteAll:
+            choice(StepKind.deleteAll)
+        case .increment(let key, let amount):
+            choice(StepKind.increment)
+            string(key)
+            signed(amount)
+        case .incrementDecimal(let key, let amount):
+            choice(StepKind.incrementDecimal)
+            string(key)
+            string(amount)
+        case .append(let key, let suffix):
+            choice(StepKind.append)
+            string(key)
+            string(suffix)
+        case .overwrite(let key, let offset, let patch):
+            choice(StepKind.overwrite)
+            string(key)
+            integer(offset)
+            string(patch)
+        case .expire(let key, let when, let conditions):
+            choice(StepKind.expire)
+            string(key)
+            expiry(when)
+            choice(conditions)
+        case .copy(let source, let target, let replaces, let deletesSource):
+            choice(StepKind.copy)
+            string(source)
+            string(target)
+            flag(replaces)
+            flag(deletesSource)
+        case .anyKey(let seed):
+            choice(StepKind.anyKey)
+            number(seed)
+        case .transaction(let nested):
+            choice(StepKind.transaction)
+            transaction(nested)
+        }
+    }
+
+    private mutating func query(_ query: RangeQuery) {
+        range(query.range)
+        integer(query.limit)
+        choice(query.content)
+        number(query.revision)
+        flag(query.countsAll)
+        choice(query.sortTarget)
+        flag(query.isDescending)
+        revisions(query.modRevisions)
+        revisions(query.createRevisions)
+    }
+
+    /// The upper bound is inverted, so that "no bound" takes one byte.
+    private mutating func revisions(_ revisions: ClosedRange<UInt64>) {
+        number(revisions.lowerBound)
+        number(~revisions.upperBound)
+    }
+
+    private mutating func put(_ put: KeyPut) {
+        string(put.key)
+        optional(put.value) { $0.string($1) }
+        expiry(put.expiry)
+        optional(put.lease) { $0.signed($1) }
+        switch put.condition {
+        case .always: choice(ConditionKind.always)
+        case .absent: choice(ConditionKind.absent)
+        case .present: choice(ConditionKind.present)
+        case .value(let value):
+            choice(ConditionKind.value)
+            string(value)
+        }
+        flag(put.returnsPrevious)
+    }
+
+    private mutating func expiry(_ expiry: KeyExpiry) {
+        switch expiry {
+        case .never: choice(ExpiryKind.never)
+        case .unchanged: choice(ExpiryKind.unchanged)
+        case .after(let milliseconds):
+            choice(ExpiryKind.after)
+            signed(milliseconds)
+        case .at(let milliseconds):
+            choice(ExpiryKind.at)
+            signed(milliseconds)
+        }
+    }
+
+    private mutating func range(_ range: KeyRange) {
+        flag(range.isSpan)
+        switch range {
+        case .key(let key): string(key)
+        case .span(let from, let to):
+            string(from)
+            optional(to) { $0.string($1) }
+        }
+    }
+}
+
+extension KeyspaceFieldReader {
+    fileprivate mutating func request() throws -> KeyspaceRequest {
+        let kind: RequestKind = try choice()
+        switch kind {
+        case .transaction, .blindTransaction:
+            let request: KeyspaceRequest = .transaction(try transaction(depth: 1))
+            guard request.readsStore == (kind == .transaction) else { throw Malformed() }
+            return request
+        case .grantLease: return try .grantLease(id: signed(), seconds: signed())
+        case .renewLease: return try .renewLease(id: signed())
+        case .revokeLease: return try .revokeLease(id: signed(), within: optional { try $0.ranges() })
+        case .describeLease: return try .describeLease(id: signed(), withKeys: flag())
+        case .listLeases: return .listLeases
+        case .compact: return try .compact(revision: number())
+        case .setHistory: return try .setHistory(isOn: flag())
+        }
+    }
+
+    private mutating func transaction(depth: Int) throws -> KeyTransaction {
+        guard depth <= KeyspaceLimits.depthMax else { throw Malformed() }
+        return try KeyTransaction(
+            if: list { try $0.comparison() }, then: list { try $0.step(depth: depth) },
+            else: list { try $0.step(depth: depth) }, seesEarlierSteps: flag())
+    }
+
+    private mutating func comparison() throws -> KeyComparison {
+        try countPart()
+        return try KeyComparison(range(), choice(), target())
+    }
+
+    private mutating func target() throws -> KeyComparison.Target {
+        switch try choice() as TargetKind {
+        case .value: try .value(string())
+        case .modRevision: try .modRevision(number())
+        case .createRevision: try .createRevision(number())
+        case .version: try .version(number())
+        case .lease: try .lease(signed())
+        case .lastChange: try .lastChange(number())
+        }
+    }
+
+    private mutating func step(depth: Int) throws -> TransactionStep {
+        try countPart()
+        switch try choice() as StepKind {
+        case .range: return try .range(query())
+        case .put: return try .put(put())
+        case .delete: return try .delete(range(), ifValue: optional { try $0.string() }, returnsPrevious: flag())
+        case .deleteAll: return .deleteAll
+        case .increment: return try .increment(key: string(), by: signed())
+        case .incrementDecimal: return try .incrementDecimal(key: string(), by: string())
+        case .append: return try .append(key: string(), suffix: string())
+        case .overwrite: return try .overwrite(key: string(), offset: integer(), bytes: string())
+        case .expire: return try .expire(key: string(), expiry(), if: choice())
+        case .copy: return try .copy(from: string(), to: string(), replaces: flag(), deletesSource: flag())
+        case .anyKey: return try .anyKey(seed: number())
+        case .transaction: return try .transaction(transaction(depth: depth + 1))
+        }
+    }
+
+    private mutating func query() throws -> RangeQuery {
+        var query: RangeQuery = try RangeQuery(range(), limit: integer(), content: choice())
+        query.revision = try number()
+        query.countsAll = try flag()
+        query.sortTarget = try choice()
+        query.isDescending = try flag()
+        query.modRevisions = try revisions()
+        query.createRevisions = try revisions()
+        return query
+    }
+
+    private mutating func revisions() throws -> ClosedRange<UInt64> {
+        let lower: UInt64 = try number()
+        let upper: UInt64 = try ~number()
+        guard lower <= upper else { throw Malformed() }
+        return lower...upper
+    }
+
+    private mutating func put() throws -> KeyPut {
+        try KeyPut(
+            key: string(), value: optional { try $0.string() }, expiry: expiry(), lease: optional { try $0.signed() },
+            condition: condition(), returnsPrevious: flag())
+    }
+
+    private mutating func condition() throws -> KeyCondition {
+        switch try choice() as ConditionKind {
+        case .always: .always
+        case .absent: .absent
+        case .present: .present
+        case .value: try .value(string())
+        }
+    }
+
+    private mutating func expiry() throws -> KeyExpiry {
+        switch try choice() as ExpiryKind {
+        case .never: .never
+        case .unchanged: .unchanged
+        case .after: try .after(milliseconds: signed())
+        case .at: try .at(unixMilliseconds: signed())
+        }
+    }
+
+    private mutating func ranges() throws -> [KeyRange] {
+        try list { reader in
+            try reader.countPart()
+            return try reader.range()
+        }
+    }
+
+    private mutating func range() throws -> KeyRange {
+        guard try flag() else { return try .key(string()) }
+        return try .span(from: string(), to: optional { try $0.string() })
+    }
+}

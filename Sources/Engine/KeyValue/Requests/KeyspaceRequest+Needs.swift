@@ -1,0 +1,221 @@
+// What a request needs: the log, the order of keys, reads of the store, memory, permissions. Both branches of a
+// transaction count, because nobody knows which one will run.
+
+/// The keys that a request may reveal and change.
+package struct KeyAccesses: Hashable, Sendable {
+    package var read: [KeyRange]
+    package var written: [KeyRange]
+
+    package init(read: [KeyRange] = [], written: [KeyRange] = []) {
+        self.read = read
+        self.written = written
+    }
+}
+
+extension KeyspaceRequest {
+    /// Whether the request has to go through the log.
+    package var canWrite: Bool {
+        switch self {
+        case .transaction(let transaction): transaction.contains(step: { $0.canWrite })
+        case .describeLease, .listLeases: false
+        case .grantLease, .renewLease, .revokeLease, .compact, .setHistory: true
+        }
+    }
+
+    /// Whether the request needs the order or the history of keys, which the hash log lacks.
+    package var needsOrder: Bool {
+        switch self {
+        case .transaction(let transaction):
+            transaction.contains(comparison: { $0.range.isSpan || $0.needsHistory }, step: { $0.needsOrder })
+        case .compact: true
+        case .setHistory(let isOn): isOn
+        case .grantLease, .renewLease, .revokeLease, .describeLease, .listLeases: false
+        }
+    }
+
+    /// False for a transaction of blind puts, which reads nothing while history is off.
+    package var readsStore: Bool {
+        guard case .transaction(let transaction) = self else { return true }
+        return transaction.contains(comparison: { _ in true }) { step in
+            guard case .put(let put) = step else { return true }
+            return !put.isBlind || put.lease != 0
+        }
+    }
+
+    /// Whether the request stores nothing new, so that a node with a full disk may accept it.
+    package var onlyDeletes: Bool {
+        switch self {
+        case .transaction(let transaction): !transaction.contains(step: { $0.canWrite && !$0.isDelete })
+        case .revokeLease, .compact, .describeLease, .listLeases: true
+        case .setHistory(let isOn): !isOn
+        case .grantLease, .renewLease: false
+        }
+    }
+
+    /// An upper bound of the encoded size.
+    package var byteCount: Int {
+        var total: Int = Self.fieldBytesMax
+        switch self {
+        case .transaction(let transaction): total += transaction.byteCount
+        case .revokeLease(_, let within?): for range in within { total += Self.fieldBytesMax + range.byteCount }
+        default: break
+        }
+        return total
+    }
+
+    /// The most that the numbers, flags and lengths of one comparison or step take when they are encoded.
+    fileprivate static let fieldBytesMax: Int = 80
+
+    /// The ranges that need permission. As with a plain increment, a write may learn how its own edit went.
+    package var accesses: KeyAccesses {
+        switch self {
+        case .transaction(let transaction):
+            var accesses: KeyAccesses = KeyAccesses()
+            transaction.addAccesses(to: &accesses)
+            return accesses
+        case .revokeLease(_, let within): return KeyAccesses(written: within ?? [.all])
+        case .grantLease, .renewLease, .describeLease, .listLeases, .compact, .setHistory: return KeyAccesses()
+        }
+    }
+}
+
+extension KeyTransaction {
+    /// Whether a comparison or a step matches, at any depth. Steps that are transactions are entered, not tested.
+    fileprivate func contains(
+        comparison: (KeyComparison) -> Bool = { _ in false }, step: (TransactionStep) -> Bool
+    ) -> Bool {
+        if comparisons.contains(where: comparison) { return true }
+        for index in 0..<success.count + failure.count {
+            let own: TransactionStep = index < success.count ? success[index] : failure[index - success.count]
+            if case .transaction(let nested) = own {
+                if nested.contains(comparison: comparison, step: step) { return true }
+            } else if step(own) {
+                return true
+            }
+        }
+        return false
+    }
+
+    fileprivate func addAccesses(to accesses: inout KeyAccesses) {
+        for comparison in comparisons { accesses.read.append(comparison.range) }
+        for step in success { step.addAccesses(to: &accesses) }
+        for step in failure { step.addAccesses(to: &accesses) }
+    }
+
+    fileprivate var byteCount: Int {
+        var total: Int = (comparisons.count + success.count + failure.count) * KeyspaceRequest.fieldBytesMax
+        for comparison in comparisons {
+            total += comparison.range.byteCount
+            if case .value(let value) = comparison.target { total += value.count }
+        }
+        for step in success { total += step.byteCount }
+        for step in failure { total += step.byteCount }
+        return total
+    }
+}
+
+extension KeyRange {
+    var isSpan: Bool {
+        if case .span = self { true } else { false }
+    }
+
+    fileprivate var byteCount: Int {
+        switch self {
+        case .key(let key): key.count
+        case .span(let from, let to): from.count + (to?.count ?? 0)
+        }
+    }
+}
+
+extension KeyComparison {
+    var needsHistory: Bool {
+        switch target {
+        case .createRevision, .version: true
+        case .value, .modRevision, .lease, .lastChange: false
+        }
+    }
+}
+
+extension RangeQuery {
+    var needsHistory: Bool {
+        revision != 0 || createRevisions != 0...UInt64.max || sortTarget == .version || sortTarget == .createRevision
+    }
+}
+
+extension KeyPut {
+    /// Whether the put needs nothing of the record that it replaces.
+    var isBlind: Bool {
+        condition == .always && !returnsPrevious && value != nil && lease != nil && expiry != .unchanged
+    }
+}
+
+extension TransactionStep {
+    fileprivate var canWrite: Bool {
+        switch self {
+        case .range, .anyKey: false
+        default: true
+        }
+    }
+
+    fileprivate var isDelete: Bool {
+        switch self {
+        case .delete, .deleteAll: true
+        default: false
+        }
+    }
+
+    fileprivate var needsOrder: Bool {
+        switch self {
+        // Either engine can count all its keys.
+        case .range(let query):
+            query.needsHistory || (query.range.isSpan && (query.range != .all || query.content != .count))
+        case .delete(let range, _, _): range.isSpan
+        case .anyKey: true
+        default: false
+        }
+    }
+
+    /// The bytes of the step's keys and values.
+    fileprivate var byteCount: Int {
+        switch self {
+        case .range(let query): return query.range.byteCount
+        case .put(let put):
+            let compared: Int = if case .value(let value) = put.condition { value.count } else { 0 }
+            return put.key.count + (put.value?.count ?? 0) + compared
+        case .delete(let range, let ifValue, _): return range.byteCount + (ifValue?.count ?? 0)
+        case .increment(let key, _), .expire(let key, _, _): return key.count
+        case .incrementDecimal(let key, let bytes), .append(let key, let bytes), .overwrite(let key, _, let bytes),
+            .copy(let key, let bytes, _, _):
+            return key.count + bytes.count
+        case .deleteAll, .anyKey: return 0
+        case .transaction(let nested): return nested.byteCount
+        }
+    }
+
+    fileprivate func addAccesses(to accesses: inout KeyAccesses) {
+        switch self {
+        case .range(let query):
+            accesses.read.append(query.range)
+        case .put(let put):
+            let comparesValue: Bool = if case .value = put.condition { true } else { false }
+            if comparesValue || put.returnsPrevious { accesses.read.append(.key(put.key)) }
+            accesses.written.append(.key(put.key))
+        case .delete(let range, let ifValue, let returnsPrevious):
+            if ifValue != nil || returnsPrevious { accesses.read.append(range) }
+            accesses.written.append(range)
+        case .deleteAll:
+            accesses.written.append(.all)
+        case .increment(let key, _), .incrementDecimal(let key, _), .append(let key, _), .overwrite(let key, _, _),
+            .expire(let key, _, _):
+            accesses.written.append(.key(key))
+        case .copy(let source, let target, _, let deletesSource):
+            accesses.read.append(.key(source))
+            if deletesSource { accesses.written.append(.key(source)) }
+            accesses.written.append(.key(target))
+        case .anyKey:
+            accesses.read.append(.all)
+        case .transaction(let nested):
+            nested.addAccesses(to: &accesses)
+        }
+    }
+}

@@ -1,0 +1,104 @@
+// Finds what is wrong with a request before it is proposed or evaluated, without looking at the store.
+import Cluster
+
+extension KeyspaceRequest {
+    /// Why the request can't be performed, whatever the store holds.
+    package var problem: KeyspaceRefusal? {
+        switch self {
+        case .transaction(let transaction):
+            var steps: Int = 0
+            if let problem = transaction.problem(depth: 1, steps: &steps) { return problem }
+        case .grantLease(_, let seconds):
+            guard seconds > 0 else { return .invalid("a lease must last at least one second, not \(seconds)") }
+            guard seconds <= KeyspaceLimits.leaseSecondsMax else {
+                return .tooLarge("a lease can last at most \(KeyspaceLimits.leaseSecondsMax) seconds, not \(seconds)")
+            }
+        case .revokeLease(_, let within):
+            guard (within?.count ?? 0) <= KeyspaceLimits.stepsMax else {
+                return .tooLarge("a lease can be checked against at most \(KeyspaceLimits.stepsMax) ranges")
+            }
+        case .renewLease, .describeLease, .listLeases, .compact, .setHistory: break
+        }
+        let bytes: Int = byteCount
+        guard bytes > KeyspaceLimits.requestBytesMax else { return nil }
+        return .tooLarge(
+            "the request has \(bytes) bytes; at most \(KeyspaceLimits.requestBytesMax) are allowed, so send several")
+    }
+}
+
+extension KeyTransaction {
+    fileprivate func problem(depth: Int, steps: inout Int) -> KeyspaceRefusal? {
+        guard depth <= KeyspaceLimits.depthMax else {
+            return .tooLarge("transactions can be nested at most \(KeyspaceLimits.depthMax) deep")
+        }
+        steps += comparisons.count + success.count + failure.count
+        guard steps <= KeyspaceLimits.stepsMax else {
+            return .tooLarge(
+                "a transaction can have at most \(KeyspaceLimits.stepsMax) comparisons and steps; send several")
+        }
+        for comparison in comparisons {
+            if let problem = comparison.problem { return problem }
+        }
+        for step in success {
+            if let problem = step.problem(depth: depth, steps: &steps) { return problem }
+        }
+        for step in failure {
+            if let problem = step.problem(depth: depth, steps: &steps) { return problem }
+        }
+        return nil
+    }
+}
+
+extension KeyComparison {
+    fileprivate var problem: KeyspaceRefusal? {
+        if case .lastChange = target, range.isSpan {
+            return .invalid("the last change can be compared for one key, not for a range")
+        }
+        return range.problem
+    }
+}
+
+extension TransactionStep {
+    fileprivate func problem(depth: Int, steps: inout Int) -> KeyspaceRefusal? {
+        switch self {
+        case .range(let query):
+            guard query.limit >= 0 else { return .invalid("the limit is negative; give 0 for no limit") }
+            return query.range.problem
+        case .put(let put):
+            return refusal(of: put.key, value: put.value ?? [])
+        case .delete(let range, let ifValue, _):
+            if ifValue != nil, range.isSpan { return .invalid("a delete can compare the value of one key only") }
+            return range.problem
+        case .increment(let key, _), .incrementDecimal(let key, _), .append(let key, _), .expire(let key, _, _):
+            return refusal(of: key)
+        case .overwrite(let key, let offset, _):
+            return offset < 0 ? .invalid("the offset is negative; the first byte has offset 0") : refusal(of: key)
+        case .copy(let source, let target, _, _):
+            return refusal(of: source) ?? refusal(of: target)
+        case .deleteAll, .anyKey:
+            return nil
+        case .transaction(let nested):
+            return nested.problem(depth: depth + 1, steps: &steps)
+        }
+    }
+}
+
+extension KeyRange {
+    /// Why the range can't be read, written or watched. A span whose end is not after its start is valid and empty.
+    package var problem: KeyspaceRefusal? {
+        switch self {
+        case .key(let key):
+            return refusal(of: key)
+        case .span(let from, let to):
+            // A bound may be the successor of the longest key, which is that key and a zero.
+            guard max(from.count, to?.count ?? 0) > KeyValueLimits.keyBytesMax + 1 else { return nil }
+            return .tooLarge("a bound of the range is longer than a key, which has \(KeyValueLimits.keyBytesMax) bytes")
+        }
+    }
+}
+
+/// The rules of plain writes, in their words.
+private func refusal(of key: [UInt8], value: [UInt8] = []) -> KeyspaceRefusal? {
+    guard case .invalid(let code, let reason)? = KeyValueLimits.check(key: key, value: value) else { return nil }
+    return code == .keyTooLong || code == .valueTooLong ? .tooLarge(reason) : .invalid(reason)
+}

@@ -1,0 +1,57 @@
+// Comparisons, with etcd's meaning: every key of a range must satisfy one, and a range without keys is compared like a
+// missing key, which has 0 for every number and fails every comparison of its value, even "not equal".
+
+extension LiveKeys {
+    mutating func holds(_ comparison: KeyComparison) throws(KeyspaceError) -> Bool {
+        guard stored.hasHistory || !comparison.needsHistory else { throw .refused(.historyIsOff) }
+        switch comparison.range {
+        case .key(let key):
+            if let record = try record(of: key) { return comparison.holds(for: record) }
+            guard case .lastChange = comparison.target else { return comparison.holdsForMissingKey }
+            return comparison.holds(for: KeyRecord(key: key, modRevision: try stored.lastDeletion(of: key)))
+        case .span(let from, let to):
+            var isEmpty: Bool = true
+            let failed: [UInt8]? = try walk(from: from, to: to, withValues: comparison.comparesValue) { record in
+                isEmpty = false
+                return comparison.holds(for: record)
+            }
+            return isEmpty ? comparison.holdsForMissingKey : failed == nil
+        }
+    }
+}
+
+extension KeyComparison {
+    fileprivate var comparesValue: Bool {
+        if case .value = target { true } else { false }
+    }
+
+    fileprivate var holdsForMissingKey: Bool { !comparesValue && holds(for: KeyRecord(key: [])) }
+
+    fileprivate func holds(for record: KeyRecord) -> Bool {
+        if KeyspaceMutant.isOn(.staleCompare), relation == .equal, case .modRevision(let given) = target,
+            given > 0, given < record.modRevision
+        {
+            return true
+        }
+        let found: Relation =
+            switch target {
+            case .value(let value): .between(record.value, value)
+            case .modRevision(let revision), .lastChange(let revision): .between(record.modRevision, revision)
+            case .createRevision(let revision): .between(record.createRevision, revision)
+            case .version(let version): .between(record.version, version)
+            case .lease(let id): .between(record.lease, id)
+            }
+        return relation == .notEqual ? found != .equal : found == relation
+    }
+}
+
+extension KeyComparison.Relation {
+    /// Whether `left` is less than, equal to or greater than `right`.
+    static func between<Number: BinaryInteger>(_ left: Number, _ right: Number) -> KeyComparison.Relation {
+        left == right ? .equal : left < right ? .less : .greater
+    }
+
+    static func between(_ left: [UInt8], _ right: [UInt8]) -> KeyComparison.Relation {
+        left == right ? .equal : left.lexicographicallyPrecedes(right) ? .less : .greater
+    }
+}

@@ -1,0 +1,151 @@
+// Reads of ranges, with etcd's meaning: filters and order apply before the limit, and the count of the whole range
+// ignores all three.
+import Base
+
+extension LiveKeys {
+    /// Answers a query with at most `room` bytes of records, unless the first record alone is larger.
+    mutating func page(_ query: RangeQuery, room: Int) throws(KeyspaceError) -> RangePage {
+        let revision: UInt64? = try revision(of: query)
+        switch query.range {
+        case .key(let key):
+            guard let record = try record(of: key, at: revision) else { return RangePage() }
+            let records: [KeyRecord] = query.content != .count && query.admits(record) ? [query.shown(record)] : []
+            return RangePage(records: records, count: query.content == .count || query.countsAll ? 1 : records.count)
+        case .span(let from, let to):
+            guard query.content != .count else { return RangePage(count: try count(from: from, to: to, at: revision)) }
+            // The key in `next` needs room too.
+            var builder: PageBuilder = PageBuilder(query, room: room - KeyValueLimits.keyBytesMax - 64)
+            let next: [UInt8]?
+            if query.sortTarget == .key, !query.isDescending {
+                let withValues: Bool = query.content == .records
+                next = try walk(from: from, to: to, at: revision, withValues: withValues, forPageOf: query.limit) {
+                    !query.admits($0) || builder.add($0)
+                }
+            } else {
+                next = try sorted(query, from: from, to: to, at: revision).first { !builder.add($0) }?.key
+            }
+            let count: Int = query.countsAll ? try count(from: from, to: to, at: revision) : builder.records.count
+            return RangePage(records: builder.records, count: count, next: next)
+        }
+    }
+
+    /// Some key. It descends into random branches of the keys' common prefixes until few keys are left, so that the
+    /// cost does not grow with the store. Every key can be chosen, unless many keys share a very long prefix.
+    mutating func anyKey(seed: UInt64) throws(KeyspaceError) -> [UInt8]? {
+        let fewKeys: Int = 256
+        let prefixBytesMax: Int = 128
+        var random: SeededRandom = SeededRandom(seed: seed)
+        var prefix: [UInt8] = []
+        while prefix.count < prefixBytesMax,
+            try count(from: prefix, to: Self.end(of: prefix), limit: fewKeys) == fewKeys
+        {
+            let branches: [[UInt8]] = try branches(of: prefix)
+            guard !branches.isEmpty else { break }
+            let branch: [UInt8] = branches[random.below(branches.count)]
+            if branch == prefix { return branch }
+            prefix = branch
+        }
+        var keys: [[UInt8]] = []
+        try walk(from: prefix, to: Self.end(of: prefix), withValues: false) { record in
+            keys.append(record.key)
+            return keys.count < fewKeys
+        }
+        return keys.isEmpty ? nil : keys[random.below(keys.count)]
+    }
+
+    /// The prefixes of keys that are one byte longer than `prefix`, and `prefix` itself if it is a key.
+    private mutating func branches(of prefix: [UInt8]) throws(KeyspaceError) -> [[UInt8]] {
+        let end: [UInt8]? = Self.end(of: prefix)
+        var branches: [[UInt8]] = []
+        var start: [UInt8]? = prefix
+        while let from = start, let key = try walk(from: from, to: end, withValues: false, { _ in false }) {
+            let branch: [UInt8] = Array(key.prefix(prefix.count + 1))
+            branches.append(branch)
+            start = branch == prefix ? prefix + [0] : Self.end(of: branch)
+        }
+        return branches
+    }
+
+    private static func end(of prefix: [UInt8]) -> [UInt8]? {
+        if case .span(_, let to) = KeyRange.prefix(prefix) { to } else { nil }
+    }
+
+    /// The revision to read; nil for the newest state.
+    private func revision(of query: RangeQuery) throws(KeyspaceError) -> UInt64? {
+        guard stored.hasHistory || !query.needsHistory else { throw .refused(.historyIsOff) }
+        guard query.revision != 0 else { return nil }
+        guard query.revision <= stored.revision else { throw .refused(.futureRevision) }
+        guard query.revision >= stored.floor else { throw .refused(.compacted(floor: stored.floor)) }
+        return query.revision
+    }
+
+    /// The first records of a span in the query's order: those of one page, and at least one more if there are more.
+    private mutating func sorted(
+        _ query: RangeQuery, from: [UInt8], to: [UInt8]?, at revision: UInt64?
+    ) throws(KeyspaceError) -> [KeyRecord] {
+        var records: [KeyRecord] = []
+        var bytes: Int = 0
+        var trimBytes: Int = 2 * KeyspaceLimits.pageBytesMax
+        let withValues: Bool = query.content == .records || query.sortTarget == .value
+        let end: [UInt8]? = try walk(from: from, to: to, at: revision, withValues: withValues) { record in
+            guard query.admits(record) else { return true }
+            records.append(record)
+            bytes += record.answerBytes
+            guard bytes > trimBytes else { return true }
+            records.sort(by: query.precedes)
+            var builder: PageBuilder = PageBuilder(query, room: KeyspaceLimits.answerBytesMax)
+            if let last = records.firstIndex(where: { !builder.add($0) }) { records.removeSubrange((last + 1)...) }
+            bytes = records.reduce(0) { $0 + $1.answerBytes }
+            trimBytes = max(trimBytes, 2 * bytes)
+            return bytes <= 2 * KeyspaceLimits.answerBytesMax
+        }
+        guard end == nil else { throw .refused(.tooLarge("the values are too large to sort; give a smaller limit")) }
+        return records.sorted(by: query.precedes)
+    }
+}
+
+/// Collects records until a page is full.
+private struct PageBuilder {
+    private let query: RangeQuery
+    private var bytesLeft: Int
+    private(set) var records: [KeyRecord] = []
+
+    init(_ query: RangeQuery, room: Int) {
+        self.query = query
+        bytesLeft = query.content == .keys && query.limit == 0 ? room : min(room, KeyspaceLimits.pageBytesMax)
+    }
+
+    /// Returns false if the record belongs to the next page.
+    mutating func add(_ record: KeyRecord) -> Bool {
+        let shown: KeyRecord = query.shown(record)
+        guard records.isEmpty || (records.count != query.limit && shown.answerBytes <= bytesLeft) else { return false }
+        bytesLeft -= shown.answerBytes
+        records.append(shown)
+        return true
+    }
+}
+
+extension RangeQuery {
+    fileprivate func admits(_ record: KeyRecord) -> Bool {
+        modRevisions.contains(record.modRevision) && createRevisions.contains(record.createRevision)
+    }
+
+    fileprivate func shown(_ record: KeyRecord) -> KeyRecord {
+        var shown: KeyRecord = record
+        if content == .keys { shown.value = [] }
+        return shown
+    }
+
+    /// Records that are equal in the sort target are in ascending order of keys, so that all replicas agree.
+    fileprivate func precedes(_ left: KeyRecord, _ right: KeyRecord) -> Bool {
+        let order: KeyComparison.Relation =
+            switch sortTarget {
+            case .key: .between(left.key, right.key)
+            case .version: .between(left.version, right.version)
+            case .createRevision: .between(left.createRevision, right.createRevision)
+            case .modRevision: .between(left.modRevision, right.modRevision)
+            case .value: .between(left.value, right.value)
+            }
+        return order == .equal ? left.key.lexicographicallyPrecedes(right.key) : (order == .greater) == isDescending
+    }
+}

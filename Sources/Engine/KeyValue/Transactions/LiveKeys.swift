@@ -1,0 +1,151 @@
+// The keys as one transaction sees them: without the expired ones, and within the limits of its work. An expired key is
+// never just hidden, because a clock that goes back would bring it back. A command deletes it; a read reports it.
+
+struct LiveKeys<Keys: KeyspaceReader> {
+    let stored: Keys
+    /// The Unix time in milliseconds by which deadlines are judged.
+    let now: Int64
+    /// The same keys as `stored`; nil for a read outside the log.
+    private let writer: (any KeyspaceWriter)?
+    /// The expired keys that a read has met.
+    private(set) var expired: [[UInt8]] = []
+    private var walkedKeysLeft: Int
+    private var readBytesLeft: Int = KeyspaceLimits.readBytesMax
+    private var deletedKeysLeft: Int = KeyspaceLimits.keysDeletedMax
+    private var writtenBytesLeft: Int = KeyspaceLimits.writtenBytesMax
+
+    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64) {
+        self.stored = stored
+        self.writer = writer
+        self.now = now
+        walkedKeysLeft = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
+    }
+
+    /// The record of a key. At a given revision, a record counts until it was deleted, whatever its deadline.
+    mutating func record(of key: [UInt8], at revision: UInt64? = nil) throws(KeyspaceError) -> KeyRecord? {
+        guard readBytesLeft > 0 else { throw Self.readsTooMuch }
+        guard let record = try stored.record(of: key, at: revision) else { return nil }
+        readBytesLeft -= key.count + record.value.count
+        guard revision == nil, record.isExpired(at: now) else { return record }
+        try dispose(ofExpired: record)
+        return nil
+    }
+
+    /// Visits the records of a span in ascending order, until `body` returns false. A limit refuses the transaction,
+    /// unless the walk is for a page and has made progress.
+    ///
+    /// - Parameter limit: the ``RangeQuery/limit``, if the walk is for a page.
+    /// - Returns: the key at which `body` or a limit ended the walk; nil at the end of the span.
+    @discardableResult
+    mutating func walk(
+        from: [UInt8], to: [UInt8]?, at revision: UInt64? = nil, withValues: Bool, forPageOf limit: Int? = nil,
+        _ body: (KeyRecord) -> Bool
+    ) throws(KeyspaceError) -> [UInt8]? {
+        if let to, !from.lexicographicallyPrecedes(to) { return nil }
+        let isPage: Bool = limit != nil
+        let keysMax: Int = isPage ? min(walkedKeysLeft, KeyspaceLimits.keysWalkedMax) : walkedKeysLeft
+        let expiredMax: Int = (limit ?? 0) > 0 ? KeyspaceLimits.expiredKeysMax : KeyspaceLimits.keysDeletedMax
+        let now: Int64 = self.now
+        var bytesLeft: Int = readBytesLeft
+        var walked: Int = 0
+        var expiredKeys: [[UInt8]] = []
+        var end: [UInt8]?
+        var isCut: Bool = false
+        try stored.forEachRecord(from: from, to: to, at: revision, withValues: withValues) {
+            (record: KeyRecord) throws(KeyspaceError) -> Bool in
+            isCut = walked >= keysMax || bytesLeft <= 0 || expiredKeys.count >= expiredMax
+            if !isCut {
+                walked += 1
+                bytesLeft -= record.key.count + record.value.count
+                if revision == nil, record.isExpired(at: now) {
+                    expiredKeys.append(record.key)
+                    return true
+                }
+                if body(record) { return true }
+            }
+            end = record.key
+            return false
+        }
+        walkedKeysLeft -= walked
+        readBytesLeft = bytesLeft
+        for key in expiredKeys { _ = try record(of: key) }
+        if isCut, !isPage || walked == 0 { throw bytesLeft <= 0 ? Self.readsTooMuch : walksTooFar }
+        return end
+    }
+
+    /// Counts the records of a span up to `limit`, expired ones included.
+    mutating func count(
+        from: [UInt8], to: [UInt8]?, at revision: UInt64? = nil, limit: Int = .max
+    ) throws(KeyspaceError) -> Int {
+        if let to, !from.lexicographicallyPrecedes(to) { return 0 }
+        let count: Int = try stored.count(from: from, to: to, at: revision, limit: min(limit, walkedKeysLeft + 1))
+        guard count <= walkedKeysLeft else { throw walksTooFar }
+        walkedKeysLeft -= count
+        return count
+    }
+
+    mutating func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+        writtenBytesLeft -= key.count + value.count
+        guard writtenBytesLeft >= 0 else { throw Self.writesTooMuch }
+        try requireWriter().put(key: key, value: value, lease: lease, deadline: deadline)
+    }
+
+    mutating func delete(_ record: KeyRecord) throws(KeyspaceError) {
+        guard deletedKeysLeft > 0 else { throw Self.deletesTooMany }
+        deletedKeysLeft -= 1
+        try requireWriter().delete(record)
+    }
+
+    /// Deletes the records of a span and returns them, with their values if history or the caller needs those.
+    mutating func delete(from: [UInt8], to: [UInt8]?, withValues: Bool) throws(KeyspaceError) -> [KeyRecord] {
+        let keysMax: Int = deletedKeysLeft
+        var bytesLeft: Int = writtenBytesLeft
+        var records: [KeyRecord] = []
+        try walk(from: from, to: to, withValues: withValues || stored.hasHistory) { record in
+            records.append(record)
+            bytesLeft -= record.key.count + record.value.count
+            return records.count <= keysMax && bytesLeft >= 0
+        }
+        guard records.count <= deletedKeysLeft else { throw Self.deletesTooMany }
+        guard bytesLeft >= 0 else { throw Self.writesTooMuch }
+        writtenBytesLeft = bytesLeft
+        for record in records { try delete(record) }
+        return records
+    }
+
+    func deleteAll() throws(KeyspaceError) {
+        try requireWriter().deleteAll()
+    }
+
+    private mutating func dispose(ofExpired record: KeyRecord) throws(KeyspaceError) {
+        if writer != nil {
+            try delete(record)
+        } else if expired.count < KeyspaceLimits.expiredKeysMax {
+            expired.append(record.key)
+        }
+    }
+
+    private func requireWriter() throws(KeyspaceError) -> any KeyspaceWriter {
+        guard let writer else { throw .refused(.invalid("a transaction that writes must go through the log")) }
+        return writer
+    }
+
+    private var walksTooFar: KeyspaceError {
+        let limit: Int = writer == nil ? KeyspaceLimits.keysWalkedByReadMax : KeyspaceLimits.keysWalkedMax
+        return .refused(.tooLarge("the transaction would visit more than \(limit) keys; use narrower ranges"))
+    }
+
+    private static var readsTooMuch: KeyspaceError {
+        .refused(.tooLarge("the transaction would read more than \(KeyspaceLimits.readBytesMax) bytes; send several"))
+    }
+
+    private static var writesTooMuch: KeyspaceError {
+        .refused(
+            .tooLarge("the transaction would change more than \(KeyspaceLimits.writtenBytesMax) bytes; send several"))
+    }
+
+    private static var deletesTooMany: KeyspaceError {
+        .refused(
+            .tooLarge("the transaction would delete more than \(KeyspaceLimits.keysDeletedMax) keys; delete in parts"))
+    }
+}

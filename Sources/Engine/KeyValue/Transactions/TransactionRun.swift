@@ -1,0 +1,130 @@
+// Evaluates a transaction. As in etcd, all comparisons on its path, nested ones too, are judged before the first step
+// runs, unless a nested transaction asks to see earlier steps. The result depends only on the keys and the given time,
+// so every replica gets the same.
+
+/// What a read outside the log found.
+enum LocalRead {
+    case answered(KeyspaceAnswer.Outcome)
+    /// There is no answer until an entry of the log has deleted these keys.
+    case metExpired(keys: [[UInt8]])
+}
+
+extension KeyTransaction {
+    /// Runs the transaction as a command of the log. After an error, the caller drops its writes.
+    func apply(to keys: some KeyspaceWriter, now: Int64) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: keys, now: now))
+        return try run.outcome(of: self)
+    }
+
+    /// Runs a transaction that can't write.
+    func read(from keys: some KeyspaceReader, now: Int64) throws(KeyspaceError) -> LocalRead {
+        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: nil, now: now))
+        do {
+            let outcome: KeyspaceAnswer.Outcome = try run.outcome(of: self)
+            if run.keys.expired.isEmpty { return .answered(outcome) }
+        } catch {
+            guard case .refused = error, !run.keys.expired.isEmpty else { throw error }
+        }
+        return .metExpired(keys: run.keys.expired)
+    }
+}
+
+private struct TransactionRun<Keys: KeyspaceReader> {
+    private(set) var keys: LiveKeys<Keys>
+    /// Whether the comparisons held, for each nested transaction that has yet to run, in the order of running.
+    private var verdicts: ArraySlice<Bool> = []
+    /// What the results may still take, after the answer's own fields.
+    private var answerBytesLeft: Int = KeyspaceLimits.answerBytesMax - 64
+
+    init(_ keys: LiveKeys<Keys>) { self.keys = keys }
+
+    mutating func outcome(of transaction: KeyTransaction) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        let (succeeded, results): (Bool, [StepResult]) = try judgeAndRun(transaction)
+        return .transaction(succeeded: succeeded, results: results)
+    }
+
+    private mutating func judgeAndRun(_ transaction: KeyTransaction) throws(KeyspaceError) -> (Bool, [StepResult]) {
+        let enclosing: ArraySlice<Bool> = verdicts
+        defer { verdicts = enclosing }
+        verdicts = []
+        let succeeded: Bool = try holds(transaction.comparisons)
+        try judgeNested(in: transaction.steps(if: succeeded))
+        return (succeeded, try run(transaction.steps(if: succeeded)))
+    }
+
+    private mutating func holds(_ comparisons: [KeyComparison]) throws(KeyspaceError) -> Bool {
+        for comparison in comparisons {
+            guard try keys.holds(comparison) else { return false }
+        }
+        return true
+    }
+
+    private mutating func judgeNested(in steps: [TransactionStep]) throws(KeyspaceError) {
+        for case .transaction(let nested) in steps where !nested.seesEarlierSteps {
+            let succeeded: Bool = try holds(nested.comparisons)
+            verdicts.append(succeeded)
+            try judgeNested(in: nested.steps(if: succeeded))
+        }
+    }
+
+    private mutating func run(_ steps: [TransactionStep]) throws(KeyspaceError) -> [StepResult] {
+        var results: [StepResult] = []
+        results.reserveCapacity(steps.count)
+        for step in steps {
+            let result: StepResult = try perform(step)
+            answerBytesLeft -= result.answerBytes
+            guard answerBytesLeft >= 0 else {
+                let limit: Int = KeyspaceLimits.answerBytesMax
+                throw .refused(
+                    .tooLarge("the answer would have more than \(limit) bytes; ask for fewer keys at a time"))
+            }
+            results.append(result)
+        }
+        return results
+    }
+
+    private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
+        switch step {
+        case .range(let query):
+            return .range(try keys.page(query, room: answerBytesLeft))
+        case .put(let put):
+            return try keys.put(put)
+        case .delete(.key(let key), let ifValue, let returnsPrevious):
+            guard let record = try keys.record(of: key), ifValue == nil || ifValue == record.value else {
+                return .deleted(count: 0, previous: [])
+            }
+            try keys.delete(record)
+            return .deleted(count: 1, previous: returnsPrevious ? [record] : [])
+        case .delete(.span(let from, let to), _, let returnsPrevious):
+            let records: [KeyRecord] = try keys.delete(from: from, to: to, withValues: returnsPrevious)
+            return .deleted(count: records.count, previous: returnsPrevious ? records : [])
+        case .deleteAll:
+            try keys.deleteAll()
+            return .done(true)
+        case .increment(let key, let amount):
+            return try keys.increment(key, by: amount)
+        case .incrementDecimal(let key, let amount):
+            return try keys.increment(key, byDecimal: amount)
+        case .append(let key, let suffix):
+            return try keys.append(suffix, to: key)
+        case .overwrite(let key, let offset, let bytes):
+            return try keys.overwrite(key, at: offset, with: bytes)
+        case .expire(let key, let expiry, let conditions):
+            return try keys.expire(key, expiry, if: conditions)
+        case .copy(let source, let target, let replaces, let deletesSource):
+            return try keys.copy(source, to: target, replaces: replaces, deletesSource: deletesSource)
+        case .anyKey(let seed):
+            return .bytes(try keys.anyKey(seed: seed))
+        case .transaction(let nested) where nested.seesEarlierSteps:
+            let (succeeded, results): (Bool, [StepResult]) = try judgeAndRun(nested)
+            return .transaction(succeeded: succeeded, results: results)
+        case .transaction(let nested):
+            let succeeded: Bool = verdicts.removeFirst()
+            return .transaction(succeeded: succeeded, results: try run(nested.steps(if: succeeded)))
+        }
+    }
+}
+
+extension KeyTransaction {
+    fileprivate func steps(if succeeded: Bool) -> [TransactionStep] { succeeded ? success : failure }
+}
