@@ -113,6 +113,8 @@ func onLog<Result>(_ call: () throws(SegmentedLogError) -> Result) throws(Storag
 public enum StorageLimits {
     /// The maximum key size: 64 KiB.
     public static let keyBytesMax = 64 * 1024
+    /// The maximum key size of a row that the store's owner derives from a key, whose bytes escaping may double.
+    package static let rowKeyBytesMax: Int = 2 * keyBytesMax + 1024
     /// The maximum value size: 64 MiB.
     public static let valueBytesMax = 64 * 1024 * 1024
     /// The exclusive limit of operations in one batch: half the range of the 32-bit count field.

@@ -36,6 +36,8 @@ extension LSMStore {
 extension HashLogStore {
     /// The current memory use of the key index and the write buffer.
     public var memory: StoreMemory {
-        state.withLock { StoreMemory(tableBytes: $0.index.memoryBytes, bufferBytes: $0.buffer.capacity) }
+        state.withLock {
+            StoreMemory(tableBytes: $0.index.memoryBytes + $0.reservedKeys.memoryBytes, bufferBytes: $0.buffer.capacity)
+        }
     }
 }

@@ -9,6 +9,7 @@ public final class SwitchableStore: KeyValueStore {
     private struct State: Sendable {
         var current: any KeyValueStore
         var isSwitching = false
+        var observer: (@Sendable (any KeyValueStore) throws(StorageError) -> Void)?
     }
     private let state: Mutex<State>
 
@@ -30,7 +31,19 @@ public final class SwitchableStore: KeyValueStore {
         }
         old.close()
         let new = try open()
-        state.withLock { $0 = State(current: new) }
+        do throws(StorageError) {
+            let observer = state.withLock { $0.observer }
+            try observer?(new)
+        } catch {
+            new.close()
+            throw error
+        }
+        state.withLock { $0 = State(current: new, observer: $0.observer) }
+    }
+
+    /// Sets the one observer, which sees each replacement before any reader does. If it throws, the replacement fails.
+    package func observeReplacement(_ observer: @escaping @Sendable (any KeyValueStore) throws(StorageError) -> Void) {
+        state.withLock { $0.observer = observer }
     }
 
     /// Applies one log entry and returns the sequence of its first operation.

@@ -1,19 +1,19 @@
 // Decodes untrusted bytes for the formats of this module. It must never read outside its buffer.
 
 /// A cursor over bytes that the caller keeps alive. A `read` past the end returns nil and does not move the cursor.
-struct BufferReader {
+package struct BufferReader {
     let buffer: UnsafeRawBufferPointer
-    private(set) var position = 0
+    package private(set) var position = 0
 
-    init(_ buffer: UnsafeRawBufferPointer, from position: Int = 0) {
+    package init(_ buffer: UnsafeRawBufferPointer, from position: Int = 0) {
         self.buffer = buffer
         self.position = Swift.min(Swift.max(position, 0), buffer.count)
     }
 
-    var remaining: Int { buffer.count - position }
+    package var remaining: Int { buffer.count - position }
 
     @inline(__always)  // the memtable's insert loop reads each operation through these methods
-    mutating func read<Integer: FixedWidthInteger>(_ type: Integer.Type) -> Integer? {
+    package mutating func read<Integer: FixedWidthInteger>(_ type: Integer.Type) -> Integer? {
         guard remaining >= MemoryLayout<Integer>.size else { return nil }
         let value = buffer.loadUnaligned(fromByteOffset: position, as: type)
         position += MemoryLayout<Integer>.size
@@ -22,7 +22,7 @@ struct BufferReader {
 
     /// LEB128; nil also when it is longer than 64 bits or not in its shortest form.
     @inline(__always)
-    mutating func readVarint() -> UInt64? {
+    package mutating func readVarint() -> UInt64? {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         var next = position
@@ -50,7 +50,7 @@ struct BufferReader {
     }
 
     @inline(__always)
-    mutating func readLengthPrefixed() -> UnsafeRawBufferPointer? {
+    package mutating func readLengthPrefixed() -> UnsafeRawBufferPointer? {
         let start = position
         guard let count = readVarint(), let bytes = readBytes(count) else {
             position = start

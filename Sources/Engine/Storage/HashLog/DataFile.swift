@@ -33,7 +33,7 @@ struct RecordHeader {
         var reader = BufferReader(bytes)
         guard let checksum = reader.read(UInt32.self), let timestamp = reader.read(UInt32.self),
             let keyBytes = reader.read(UInt32.self), let valueBytes = reader.read(UInt32.self),
-            Int(keyBytes) <= StorageLimits.keyBytesMax,
+            Int(keyBytes) <= StorageLimits.rowKeyBytesMax,
             valueBytes == Record.tombstone || Int(valueBytes) <= StorageLimits.valueBytesMax
         else { return nil }
         self.checksum = checksum

@@ -124,6 +124,7 @@ extension HashLogStore {
         while let operation = cursor.next() {
             let sequence = firstSequence + UInt64(offsets?[position] ?? UInt32(position))
             let hash = keyHash(operation.key)
+            state.noteForViews(operation.key)
             let old = state.slot(operation.key, hash, place: known[position], since: firstSequence)
             let isPut = operation.kind == .put
             let offset = UInt32(file.bytes)
@@ -151,6 +152,7 @@ extension HashLogStore {
                 state.index.remove(old)
                 file.tombstoneBytes += file.bytes - UInt64(offset)
             }
+            if isPut == (old == nil) { state.order(operation.key, isLive: isPut) }
             file.sequenceMax = sequence
             position += 1
         }
@@ -164,6 +166,12 @@ extension KeySlot {
 }
 
 extension HashLogStore.State {
+    /// Keeps ``reservedKeys`` in step with the index.
+    mutating func order(_ key: UnsafeRawBufferPointer, isLive: Bool) {
+        guard ReservedKeys.contains(key) else { return }
+        if isLive { reservedKeys.insert(key) } else { reservedKeys.remove(key) }
+    }
+
     /// True when the record still waits in the buffer.
     func isBuffered(_ slot: KeySlot) -> Bool {
         slot.file == active && UInt64(slot.offset) >= bufferStart

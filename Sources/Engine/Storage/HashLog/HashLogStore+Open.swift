@@ -155,10 +155,14 @@ extension HashLogStore {
             guard let data = state.files[known.pointee.file]?.data, try data.hasKey(key, known.pointee) else {
                 continue
             }
-            if known.pointee.sequence < slot.sequence { known.pointee = slot }
+            if known.pointee.sequence < slot.sequence {
+                known.pointee = slot
+                state.order(key, isLive: !slot.isTombstone)
+            }
             return
         }
         state.index.insert(slot)
+        state.order(key, isLive: !slot.isTombstone)
     }
 
     /// Takes the deletes out of the index and counts what is alive in each file.

@@ -29,19 +29,19 @@ extension HashLogStore {
         for (number, operation) in batch.enumerated() {
             switch operation.kind {
             case .put:
-                try result.batch.put(key: operation.key, value: operation.value)
+                result.batch.putRow(key: operation.key, value: operation.value)
                 own.insert(operation.key)
-            case .delete: try result.batch.delete(key: operation.key)
+            case .delete: result.batch.deleteRow(key: operation.key)
             case .deleteRange:
                 for (key, _) in living where operation.covers(key) {
-                    try result.batch.delete(key: key)
+                    result.batch.deleteRow(key: key)
                     guard result.batch.bytes.count <= HashLogOptions.batchBytesMax else {
                         throw .invalidBatch(
                             "its range deletes hit more keys than one data file takes: use shorter ranges")
                     }
                 }
                 for key in own.sorted(by: { $0.lexicographicallyPrecedes($1) }) where operation.covers(key) {
-                    try result.batch.delete(key: key)
+                    result.batch.deleteRow(key: key)
                 }
             }
             let added = result.batch.count - result.sequences.count

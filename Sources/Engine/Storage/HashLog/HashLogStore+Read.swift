@@ -4,23 +4,15 @@ internal import FileIO
 internal import Synchronization
 
 /// Where a read has to look.
-private enum Place {
+enum RecordPlace: Sendable {
     case absent
     case value([UInt8])
     /// Records of the same hash on disk, nearly always one.
     case disk(DataFile, KeySlot, others: [(DataFile, KeySlot)])
-}
 
-extension HashLogStore {
-    /// Returns the newest value of `key`, or nil if there is none.
-    public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
-        try key.withRawBytes { (key) throws(StorageError) in try get(key) }
-    }
-
-    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
-    public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
-        let hash = keyHash(key)
-        switch place(key, hash) {
+    /// Reads the value, without the store's lock.
+    func value(of key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
+        switch self {
         case .absent: return nil
         case .value(let value): return value
         case .disk(let data, let slot, let others):
@@ -32,31 +24,45 @@ extension HashLogStore {
         }
     }
 
-    private func place(_ key: UnsafeRawBufferPointer, _ hash: UInt64) -> Place {
-        state.withLock { state in
-            var probe = state.index.probe(hash)
-            var found: [(DataFile, KeySlot)] = []
-            var first: (DataFile, KeySlot)?
-            while let slot = state.index.next(&probe) {
-                guard slot.pointee.keyBytes == UInt32(key.count) else { continue }
-                if state.isBuffered(slot.pointee) {
-                    let value = state.withBuffered(slot.pointee) { found, value in
-                        compare(found, key) == 0 ? [UInt8](value) : nil
-                    }
-                    if let value { return .value(value) }
-                } else if let data = state.files[slot.pointee.file]?.data {
-                    if first == nil { first = (data, slot.pointee) } else { found.append((data, slot.pointee)) }
-                }
-            }
-            guard let first else { return .absent }
-            return .disk(first.0, first.1, others: found)
-        }
-    }
-
     private static func value(
         of key: UnsafeRawBufferPointer, _ data: DataFile, _ slot: KeySlot
     ) throws(StorageError) -> [UInt8]? {
         try data.read(slot) { found, value in compare(found, key) == 0 ? [UInt8](value) : nil }
+    }
+}
+
+extension HashLogStore.State {
+    /// Where the newest version of a key is. Reads memory only.
+    func place(of key: UnsafeRawBufferPointer) -> RecordPlace {
+        var probe = index.probe(keyHash(key))
+        var found: [(DataFile, KeySlot)] = []
+        var first: (DataFile, KeySlot)?
+        while let slot = index.next(&probe) {
+            guard slot.pointee.keyBytes == UInt32(key.count) else { continue }
+            if isBuffered(slot.pointee) {
+                let value = withBuffered(slot.pointee) { found, value in
+                    compare(found, key) == 0 ? [UInt8](value) : nil
+                }
+                if let value { return .value(value) }
+            } else if let data = files[slot.pointee.file]?.data {
+                if first == nil { first = (data, slot.pointee) } else { found.append((data, slot.pointee)) }
+            }
+        }
+        guard let first else { return .absent }
+        return .disk(first.0, first.1, others: found)
+    }
+}
+
+extension HashLogStore {
+    /// Returns the newest value of `key`, or nil if there is none.
+    public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
+        try key.withRawBytes { (key) throws(StorageError) in try get(key) }
+    }
+
+    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
+    public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? {
+        let place: RecordPlace = state.withLock { $0.place(of: key) }
+        return try place.value(of: key)
     }
 
     /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).

@@ -22,6 +22,11 @@ public final class HashLogStore: KeyValueStore {
     /// The index and the file accounting, guarded by one lock.
     struct State: ~Copyable, Sendable {
         var index: KeyIndex
+        /// The live keys among ``ReservedKeys``, in order.
+        var reservedKeys: OrderedKeys = OrderedKeys()
+        /// For each living ``HashLogView``, where the keys that were written since had their versions.
+        var replaced: [UInt64: [[UInt8]: RecordPlace]] = [:]
+        var viewsOpened: UInt64 = 0
         /// Every file that the index may point to, by number.
         var files: [UInt32: FileState] = [:]
         /// The file being appended to; 0 when the next write makes one.

@@ -87,7 +87,7 @@ enum HintFile {
         var reader = entries
         var position = UInt64(DataFile.headerBytes)
         while let entry = entry(&reader) {
-            guard UInt64(entry.offset) == position, entry.key.count <= StorageLimits.keyBytesMax,
+            guard UInt64(entry.offset) == position, entry.key.count <= StorageLimits.rowKeyBytesMax,
                 entry.valueBytes == Record.tombstone || Int(entry.valueBytes) <= StorageLimits.valueBytesMax
             else { return false }
             position += UInt64(Record.bytes(key: entry.key.count, value: entry.valueBytes))

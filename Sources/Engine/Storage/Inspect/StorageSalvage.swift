@@ -8,7 +8,7 @@ internal import SegmentedLog
 public struct SalvageReport: Sendable {
     /// The engine of both the damaged and the new store.
     public var engine: StorageEngineKind
-    /// Live keys in the new store.
+    /// Live keys in the new store, without the rows that a node keeps for itself.
     public var keys = 0
     /// Versions that were read, older ones included.
     public var entries: UInt64 = 0
@@ -72,7 +72,7 @@ public enum StorageSalvage {
         if hasWAL { try readWAL(directory + "/wal", fileSystem, above: applied.index, &sequence, target, &report) }
         if hasLog { try readLog(directory + "/log", fileSystem, above: applied.index, &sequence, target, &report) }
         try target.finish(at: applied)
-        report.keys = target.sequences.values.count { $0.isPut }
+        report.keys = target.sequences.count { $0.value.isPut && !$0.key.starts(with: ReservedKeys.prefix) }
         return report
     }
 
@@ -115,9 +115,10 @@ public enum StorageSalvage {
             if let known = sequences[key], known.sequence >= sequence { return }
             sequences[key] = (sequence, isPut)
             if isPut {
-                try key.withRawBytes { (key) throws(StorageError) in try batch.put(key: key, value: value) }
+                guard value.count <= StorageLimits.valueBytesMax else { throw .valueTooLong(bytes: value.count) }
+                key.withUnsafeBytes { batch.putRow(key: $0, value: value) }
             } else {
-                try batch.delete(key: key)
+                batch.deleteRow(key: key)
             }
             if batch.count >= batchOperations, batch.bytes.count >= batchBytesMin { try push() }
         }

@@ -2,20 +2,20 @@
 // the first malformed operation.
 
 /// One operation, whose key and value point into the batch's buffer.
-struct BatchOperation {
-    var kind: OperationKind
-    var key: UnsafeRawBufferPointer
-    var value: UnsafeRawBufferPointer
+package struct BatchOperation {
+    package var kind: OperationKind
+    package var key: UnsafeRawBufferPointer
+    package var value: UnsafeRawBufferPointer
 }
 
-struct BatchCursor {
+package struct BatchCursor {
     private var reader: BufferReader
     /// Operations as the header counts them.
     let count: Int
     /// Operations walked so far.
     private(set) var seen = 0
 
-    init(_ buffer: UnsafeRawBufferPointer, from position: Int = WriteBatch.headerBytes) {
+    package init(_ buffer: UnsafeRawBufferPointer, from position: Int = WriteBatch.headerBytes) {
         var header = BufferReader(buffer, from: 8)
         count = Int(header.read(UInt32.self) ?? 0)
         reader = BufferReader(buffer, from: position)
@@ -25,7 +25,7 @@ struct BatchCursor {
     var isAtEnd: Bool { reader.remaining == 0 }
 
     /// The next operation; nil at the end or at malformed bytes (`isAtEnd` tells which).
-    mutating func next() -> BatchOperation? {
+    package mutating func next() -> BatchOperation? {
         var attempt = reader
         guard let byte = attempt.read(UInt8.self), let kind = OperationKind(rawValue: byte),
             let key = attempt.readLengthPrefixed()

@@ -138,6 +138,63 @@ public struct WriteBatch: Sendable, Hashable {
     }
 }
 
+// The store's owner writes rows whose sizes it has checked. Their keys may have ``StorageLimits/rowKeyBytesMax`` bytes,
+// so such a batch is only applied, and never sent or logged.
+extension WriteBatch {
+    /// Adds a put whose value is `head` followed by `value`.
+    package mutating func putRow(
+        key: UnsafeRawBufferPointer, head: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
+        value: UnsafeRawBufferPointer
+    ) {
+        precondition(head.count + value.count <= StorageLimits.valueBytesMax, "the owner bounds its rows' values")
+        begin(.put, row: key)
+        bytes.append(varint: UInt64(head.count + value.count))
+        bytes.append(contentsOf: head)
+        bytes.append(contentsOf: value)
+    }
+
+    package mutating func putRow(key: [UInt8], value: [UInt8]) {
+        key.withUnsafeBytes { key in value.withUnsafeBytes { putRow(key: key, value: $0) } }
+    }
+
+    package mutating func deleteRow(key: UnsafeRawBufferPointer) {
+        begin(.delete, row: key)
+    }
+
+    package mutating func deleteRow(key: [UInt8]) {
+        key.withUnsafeBytes { deleteRow(key: $0) }
+    }
+
+    /// As ``deleteRange(from:to:)``.
+    package mutating func deleteRows(from: [UInt8], to: [UInt8]) {
+        precondition(to.count <= StorageLimits.rowKeyBytesMax, "the owner bounds its rows' keys")
+        from.withUnsafeBytes { begin(.deleteRange, row: $0) }
+        bytes.append(lengthPrefixed: to)
+    }
+
+    /// Makes room for an encoded size of `bytes`.
+    package mutating func reserveCapacity(bytes count: Int) {
+        bytes.reserveCapacity(count)
+    }
+
+    /// Visits the operations in order without copying them. The bytes are valid until `body` returns.
+    package func forEachOperation<Failure: Error>(
+        _ body: (OperationKind, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(Failure) -> Void
+    ) throws(Failure) {
+        try bytes.span.bytes.withUnsafeBytes { (buffer) throws(Failure) in
+            var cursor: BatchCursor = BatchCursor(buffer)
+            while let operation = cursor.next() { try body(operation.kind, operation.key, operation.value) }
+        }
+    }
+
+    private mutating func begin(_ kind: OperationKind, row key: UnsafeRawBufferPointer) {
+        precondition(key.count <= StorageLimits.rowKeyBytesMax, "the owner bounds its rows' keys")
+        bytes.append(kind.rawValue)
+        bytes.append(lengthPrefixed: key)
+        raiseCount(by: 1)
+    }
+}
+
 extension WriteBatch: Sequence {
     /// One write. `value` is empty for a delete and the end of the range for a range delete.
     public struct Operation: Hashable, Sendable {

@@ -25,6 +25,9 @@ public struct StoreIterator: ~Copyable {
     private var hasLast = false
     private var backValue = KeyMemory()
 
+    /// A hot key has many versions in a memtable. After this many, a seek passes the rest.
+    private static let versionsSkippedMax: Int = 32
+
     init(_ view: SuperVersion, sequence: UInt64, options: IteratorOptions) {
         self.view = view
         self.sequence = sequence
@@ -116,10 +119,17 @@ public struct StoreIterator: ~Copyable {
     /// Advances the merge to the next visible, live version. Skips versions of `lastKey` if `hasLast` is set.
     private mutating func settle() throws(StorageError) {
         isValid = false
+        var skipped: Int = 0
         while merge.isValid {
             let key = merge.key
             let trailer = merge.trailer
-            if trailer >> 8 > sequence || hasLast && compare(lastKey.bytes, key) == 0 {
+            if hasLast, compare(lastKey.bytes, key) == 0 {
+                skipped += 1
+                if skipped < Self.versionsSkippedMax { try merge.advance() } else { try seekPastLastKey() }
+                continue
+            }
+            skipped = 0
+            if trailer >> 8 > sequence {
                 try merge.advance()
                 continue
             }
@@ -132,6 +142,11 @@ public struct StoreIterator: ~Copyable {
             hasLast = true
             try merge.advance()
         }
+    }
+
+    private mutating func seekPastLastKey() throws(StorageError) {
+        let next: [UInt8] = [UInt8](lastKey.bytes) + [0]
+        try next.withRawBytes { (next) throws(StorageError) in try merge.seek(next) }
     }
 
     /// Backward a key's versions come oldest first: the last visible one of them decides.

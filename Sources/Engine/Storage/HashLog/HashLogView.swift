@@ -1,0 +1,110 @@
+// The hash log's index knows only the newest version of a key. While a view lives, each write first notes for it where
+// the key's version was, so taking a view copies nothing. A note holds its file open, so merges can't harm it.
+internal import Synchronization
+
+final class HashLogView: StoreView {
+    private let store: HashLogStore
+    private let number: UInt64
+    /// All keys that the view may have, ascending; read when a range outside the reserved keys first needs them.
+    private let allKeys: Mutex<[[UInt8]]?> = Mutex(nil)
+    let unreservedKeyCount: Int?
+
+    /// The keys that a walk takes from the index under one lock.
+    private static let keysPerStep: Int = 128
+
+    init(_ store: HashLogStore) {
+        let opened: (number: UInt64, keys: Int) = store.state.withLock { state in
+            state.viewsOpened += 1
+            state.replaced[state.viewsOpened] = [:]
+            return (state.viewsOpened, state.index.count - state.reservedKeys.count)
+        }
+        self.store = store
+        number = opened.number
+        unreservedKeyCount = opened.keys
+    }
+
+    deinit {
+        store.state.withLock { [number] in $0.replaced[number] = nil }
+    }
+
+    func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
+        try key.withRawBytes { (bytes) throws(StorageError) in
+            let place: RecordPlace = store.state.withLock { state in
+                if let noted = state.replaced[number]?[key] { return noted }
+                return state.place(of: bytes)
+            }
+            return try place.value(of: bytes)
+        }
+    }
+
+    func forEach(
+        from: [UInt8], to: [UInt8]?, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
+    ) throws(StorageError) {
+        guard let to, !isBefore(from, ReservedKeys.prefix), !isBefore(ReservedKeys.end, to) else {
+            let keys: [[UInt8]] = try readAllKeys()
+            _ = try visit(keys[keys.partitioningIndex { !isBefore($0, from) }...], before: to, body)
+            return
+        }
+        var start: [UInt8] = from
+        while isBefore(start, to) {
+            let (keys, end): ([[UInt8]], [UInt8]) = reservedKeys(from: start)
+            guard try visit(keys[...], before: to, body) else { return }
+            start = end
+        }
+    }
+
+    /// Visits those of the keys that the view has. Returns false if the walk is over.
+    private func visit(
+        _ keys: ArraySlice<[UInt8]>, before end: [UInt8]?,
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
+    ) throws(StorageError) -> Bool {
+        for key in keys {
+            if let end, !isBefore(key, end) { return false }
+            guard let value = try get(key) else { continue }
+            guard key.withUnsafeBytes({ key in value.withUnsafeBytes { body(key, $0) } }) else { return false }
+        }
+        return true
+    }
+
+    /// The reserved keys that the view may have from `start` to an end that this call chooses.
+    private func reservedKeys(from start: [UInt8]) -> (keys: [[UInt8]], end: [UInt8]) {
+        let (present, changed): ([[UInt8]], [[UInt8]]) = store.state.withLock {
+            ($0.reservedKeys.keys(from: start, limit: Self.keysPerStep), $0.changedKeys(since: number))
+        }
+        let end: [UInt8] = present.count == Self.keysPerStep ? present[present.count - 1] + [0] : ReservedKeys.end
+        return (union(present, changed.filter { !isBefore($0, start) && isBefore($0, end) }), end)
+    }
+
+    private func readAllKeys() throws(StorageError) -> [[UInt8]] {
+        if let known = allKeys.withLock({ $0 }) { return known }
+        var (slots, files): ([KeySlot], HashLogFiles) = store.liveSlotsAndFiles()
+        // Read after the slots, so that it has every key that was deleted before them.
+        let changed: [[UInt8]] = store.state.withLock { $0.changedKeys(since: number) }
+        let keys: [[UInt8]] = union(try files.sortedKeys(slots, where: { _ in true }).map { $0.key }, changed)
+        allKeys.withLock { $0 = keys }
+        return keys
+    }
+
+    private func union(_ sorted: [[UInt8]], _ others: [[UInt8]]) -> [[UInt8]] {
+        others.isEmpty ? sorted : Set(sorted).union(others).sorted(by: isBefore)
+    }
+
+    private func isBefore(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+        one.withUnsafeBytes { one in other.withUnsafeBytes { compare(one, $0) < 0 } }
+    }
+}
+
+extension HashLogStore.State {
+    /// Notes for all living views where a key's version is, before a write replaces it.
+    mutating func noteForViews(_ key: UnsafeRawBufferPointer) {
+        guard !replaced.isEmpty else { return }
+        let copy: [UInt8] = [UInt8](key)
+        let place: RecordPlace = place(of: key)
+        for view in Array(replaced.keys) where replaced[view]?[copy] == nil { replaced[view]?[copy] = place }
+    }
+
+    /// The keys that were written since a view was taken, in no order.
+    fileprivate func changedKeys(since view: UInt64) -> [[UInt8]] {
+        replaced[view].map { Array($0.keys) } ?? []
+    }
+}
