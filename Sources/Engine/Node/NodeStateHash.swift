@@ -19,9 +19,9 @@ public struct GroupStateHash: Hashable, Sendable {
     /// First entry that the hash covers; 0 for the key-value group and the controller, whose hashes are of the state
     /// and not of the log.
     public var first: UInt64
-    /// The client sessions' own hash; 0 where there are none.
+    /// The hash of the store's own rows: sessions, the revision, leases, deadlines and history; 0 if there are none.
     public var sessions: UInt64
-    /// The number of live keys.
+    /// The number of the users' keys.
     public var keys: UInt64
 
     /// Creates the result of a hash request.

@@ -1,0 +1,170 @@
+// The users' keys as rows describe them: their newest records here, their past in StoredKeyspace+History.swift. It only
+// reads, so the same code serves a view of the store and an entry that is being applied.
+import Storage
+
+/// Keys, leases and deadlines at the moment of some rows.
+struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
+    /// Gets a key and its stored value; returns false to end the walk.
+    typealias Visitor = (_ key: UnsafeRawBufferPointer, _ stored: UnsafeRawBufferPointer) throws(KeyspaceError) -> Bool
+
+    let rows: Rows
+    let state: KeyspaceState
+
+    init(rows: Rows, state: KeyspaceState) {
+        self.rows = rows
+        self.state = state
+    }
+
+    /// Reads the state from the rows; nil if the store keeps no revisions yet.
+    init?(rows: Rows) throws(KeyspaceError) {
+        guard let row = try rows.row(KeyspaceRows.state) else { return nil }
+        let state: KeyspaceState
+        do throws(StorageError) {
+            state = try KeyspaceState(row: row)
+        } catch {
+            throw .storage(error)
+        }
+        self.rows = rows
+        self.state = state
+    }
+
+    var revision: UInt64 { state.revision }
+    var floor: UInt64 { state.hasHistory ? state.floor : state.revision }
+    var hasHistory: Bool { state.hasHistory }
+
+    // MARK: records
+
+    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
+        guard !key.starts(with: ReservedKeys.prefix) else { return nil }
+        let stored: [UInt8]?
+        if let revision { stored = try storedValue(of: key, at: revision) } else { stored = try rows.row(key) }
+        return stored?.withUnsafeBytes { state.record(key: key, stored: $0) }
+    }
+
+    func forEachRecord(
+        from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
+        _ body: (KeyRecord) throws(KeyspaceError) -> Bool
+    ) throws(KeyspaceError) {
+        try walk(from: from, to: to, at: revision) { (key, stored) throws(KeyspaceError) in
+            try body(state.record(key: [UInt8](key), stored: stored, withValue: withValues))
+        }
+    }
+
+    func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
+        guard limit > 0 else { return 0 }
+        if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
+        var count: Int = 0
+        try walk(from: from, to: to, at: revision) { (_, _) throws(KeyspaceError) in
+            count += 1
+            return count < limit
+        }
+        return count
+    }
+
+    func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
+        let least: UInt64 = max(state.base, state.deletedAllAt)
+        guard let row = try rows.row(KeyspaceRows.deleted(bucket: KeyspaceRows.deletionBucket(of: key))) else {
+            return least
+        }
+        guard row.count == 8 else { throw .storage(.damagedRow("a note of deletions")) }
+        return max(least, row.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) })
+    }
+
+    private func walk(from: [UInt8], to: [UInt8]?, at revision: UInt64?, _ body: Visitor) throws(KeyspaceError) {
+        if let to, !from.lexicographicallyPrecedes(to) { return }
+        if let revision { return try walkPast(from: from, to: to, at: revision, body) }
+        _ = try walkNewest(from: from, to: to, body)
+    }
+
+    /// Walks the users' rows, and passes the reserved ones by a seek. Returns false if `body` ended the walk.
+    func walkNewest(from: [UInt8], to: [UInt8]?, _ body: Visitor) throws(KeyspaceError) -> Bool {
+        var continues: Bool = true
+        var start: [UInt8] = from
+        if start.lexicographicallyPrecedes(ReservedKeys.prefix) {
+            let end: [UInt8] =
+                to.flatMap { $0.lexicographicallyPrecedes(ReservedKeys.prefix) ? $0 : nil } ?? ReservedKeys.prefix
+            try rows.forEachRow(from: start, to: end) { (key, stored) throws(KeyspaceError) in
+                continues = try body(key, stored)
+                return continues
+            }
+        }
+        if start.lexicographicallyPrecedes(ReservedKeys.end) { start = ReservedKeys.end }
+        guard continues, to.map({ start.lexicographicallyPrecedes($0) }) ?? true else { return continues }
+        try rows.forEachRow(from: start, to: to) { (key, stored) throws(KeyspaceError) in
+            continues = try body(key, stored)
+            return continues
+        }
+        return continues
+    }
+
+    // MARK: deadlines
+
+    /// The first keys whose `due` rows have a deadline before `now`. A key's record may have another deadline by now.
+    func dueKeys(
+        after last: DueKey? = nil, before now: Int64, limit: Int, bytesMax: Int = 1 << 20
+    ) throws(KeyspaceError) -> [DueKey] {
+        guard let first = state.firstDue, first.deadline < now, limit > 0 else { return [] }
+        var start: [UInt8] = KeyspaceRows.dueStart(first)
+        if let last, last.position >= first { start = last.row + [0] }
+        let end: [UInt8] = KeyspaceRows.dueStart(DuePosition(deadline: now, hash: 0))
+        guard start.lexicographicallyPrecedes(end) else { return [] }
+        var found: [DueKey] = []
+        var bytes: Int = 0
+        try rows.forEachRow(from: start, to: end) { (row, _) throws(KeyspaceError) in
+            guard let due = KeyspaceRows.parseDue(row) else { throw .storage(.damagedRow("a deadline")) }
+            found.append(due)
+            bytes += due.key.count
+            return found.count < limit && bytes < bytesMax
+        }
+        return found
+    }
+
+    /// The place of the first `due` row, to which ``KeyspaceState/firstDue`` can move.
+    func nextDue() throws(KeyspaceError) -> DuePosition? {
+        guard let first = state.firstDue else { return nil }
+        var found: DuePosition?
+        try rows.forEachRow(from: KeyspaceRows.dueStart(first), to: KeyspaceRows.dueRows.to) {
+            (row, _) throws(KeyspaceError) in
+            guard let due = KeyspaceRows.parseDue(row) else { throw .storage(.damagedRow("a deadline")) }
+            found = due.position
+            return false
+        }
+        return found
+    }
+
+    // MARK: leases
+
+    func lease(_ id: Int64) throws(KeyspaceError) -> LeaseRow? {
+        guard let row = try rows.row(KeyspaceRows.lease(id)) else { return nil }
+        guard let lease = row.withUnsafeBytes(LeaseRow.decode) else { throw .storage(.damagedRow("lease \(id)")) }
+        return lease
+    }
+
+    /// All leases, ascending by their numbers read without a sign.
+    func leases() throws(KeyspaceError) -> [LeaseRow] {
+        var found: [LeaseRow] = []
+        try rows.forEachRow(from: KeyspaceRows.leaseRows.from, to: KeyspaceRows.leaseRows.to) {
+            (_, row) throws(KeyspaceError) in
+            guard let lease = LeaseRow.decode(row) else { throw .storage(.damagedRow("a lease")) }
+            found.append(lease)
+            return true
+        }
+        return found
+    }
+
+    /// Visits the keys that were attached to a lease, ascending. A key's record may have another lease by now.
+    func forEachAttachedKey(of lease: Int64, _ body: ([UInt8]) throws(KeyspaceError) -> Bool) throws(KeyspaceError) {
+        let span: KeyspaceRows.Span = KeyspaceRows.attached(to: lease)
+        try rows.forEachRow(from: span.from, to: span.to) { (row, _) throws(KeyspaceError) in
+            try body([UInt8](row.dropFirst(span.from.count)))
+        }
+    }
+
+    /// Visits the records that end with a lease, ascending.
+    func forEachRecord(ofLease lease: Int64, _ body: (KeyRecord) throws(KeyspaceError) -> Bool) throws(KeyspaceError) {
+        try forEachAttachedKey(of: lease) { (key) throws(KeyspaceError) in
+            guard let record = try record(of: key, at: nil), record.lease == lease else { return true }
+            return try body(record)
+        }
+    }
+}
