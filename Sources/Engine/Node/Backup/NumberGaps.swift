@@ -13,7 +13,8 @@ struct NumberGaps {
     let groups: UInt64
     /// Entries of the controller's log. Their indexes are the ids of topics and users, and the versions of placements.
     let controllerEntries: UInt64
-    /// Revisions of the keys, from which sessions take their numbers. A number has 37 bits for them.
+    /// Revisions of the keys, and the store's sequences, from which sessions take their numbers. A number has 37 bits
+    /// for them.
     let revisions: UInt32
 
     init(clusterID: String) {

@@ -41,13 +41,19 @@ struct StoppedStore {
         self.log = log
     }
 
-    /// Makes the revisions of the keys jump, and closes the store.
+    /// Makes the store's sequences and the revisions of the keys jump, and closes the store. History begins behind the
+    /// jump, so a watch from the old cluster is told that it missed changes.
     func skipRevisions(_ count: UInt32) throws {
         defer { store.close() }
         try applyLog(to: KeyValueMachine(store: store, clock: { 0 }))
         guard let store = store as? any SequenceSkipping else { preconditionFailure("both engines can skip sequences") }
         try store.skipSequences(count)
-        _ = try store.apply(WriteBatch(), at: nextPosition)
+        var batch: WriteBatch = WriteBatch()
+        if var state = try KeyspaceState.read(from: store) {
+            state.skipRevisions(count)
+            state.put(into: &batch)
+        }
+        _ = try store.apply(batch, at: nextPosition)
         try cutLog()
     }
 
