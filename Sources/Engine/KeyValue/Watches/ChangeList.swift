@@ -1,0 +1,209 @@
+// The changes of one entry, back to back in one buffer. The machine only copies bytes into it; a change becomes a
+// ``KeyEvent`` when a watcher wants it. The bytes never leave this process, so the reader trusts them.
+//
+//     change = flags, revision - base, key, [record], [previous mod revision, record]
+//     record = flags, [create revision], [version], [lease], [deadline], value
+import Base
+
+/// The changes of one entry, in the order of their revisions.
+struct ChangeList: Sendable {
+    /// A state to return to.
+    struct Mark: Sendable {
+        fileprivate let count: Int
+        fileprivate let start: Int
+        fileprivate let after: UInt64
+    }
+
+    /// A change that is not decoded yet.
+    struct Change {
+        let revision: UInt64
+        /// Valid during the visit.
+        let key: UnsafeRawBufferPointer
+        /// For ``ChangeList/event(at:)``.
+        let offset: Int
+        let byteCount: Int
+    }
+
+    private static let isPut: UInt8 = 1
+    private static let hasPrevious: UInt8 = 2
+
+    /// The list has every change after this revision.
+    private(set) var after: UInt64
+    private let base: UInt64
+    private var bytes: [UInt8] = []
+    private var start: Int = 0
+
+    /// - Parameter revision: the store's revision before the entry.
+    init(after revision: UInt64, reserving count: Int) {
+        (after, base) = (revision, revision)
+        if count > 0 { bytes.reserveCapacity(count) }
+    }
+
+    var isEmpty: Bool { start == bytes.count }
+    /// The memory that the list holds.
+    var byteCount: Int { bytes.capacity }
+    var mark: Mark { Mark(count: bytes.count, start: start, after: after) }
+
+    mutating func rollBack(to mark: Mark) {
+        bytes.removeLast(bytes.count - mark.count)
+        (start, after) = (mark.start, mark.after)
+    }
+
+    /// Notes that the changes of a revision are too many to tell. Watches can't pass it.
+    mutating func interrupt(at revision: UInt64) { (start, after) = (bytes.count, revision) }
+
+    /// Adds a put without a lease, while history is off. Both buffers are copied.
+    mutating func put(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, revision: UInt64, deadline: Int64? = nil
+    ) {
+        begin(Self.isPut, revision: revision)
+        bytes.append(lengthPrefixed: key)
+        append(createRevision: 0, version: 0, lease: 0, deadline: deadline)
+        bytes.append(lengthPrefixed: value)
+    }
+
+    /// - Parameter previous: the replaced record, if history is on.
+    mutating func put(_ record: KeyRecord, previous: KeyRecord?) {
+        begin(Self.isPut | (previous == nil ? 0 : Self.hasPrevious), revision: record.modRevision)
+        bytes.append(lengthPrefixed: record.key)
+        append(record)
+        append(previous: previous)
+    }
+
+    /// - Parameter previous: the deleted record, if history is on.
+    mutating func delete(key: [UInt8], revision: UInt64, previous: KeyRecord?) {
+        begin(previous == nil ? 0 : Self.hasPrevious, revision: revision)
+        bytes.append(lengthPrefixed: key)
+        append(previous: previous)
+    }
+
+    private mutating func begin(_ flags: UInt8, revision: UInt64) {
+        bytes.append(flags)
+        bytes.append(varint: revision &- base)
+    }
+
+    private mutating func append(previous: KeyRecord?) {
+        guard let previous else { return }
+        bytes.append(varint: previous.modRevision)
+        append(previous)
+    }
+
+    private mutating func append(_ record: KeyRecord) {
+        append(
+            createRevision: record.createRevision, version: record.version, lease: record.lease,
+            deadline: record.deadline)
+        bytes.append(lengthPrefixed: record.value)
+    }
+
+    private mutating func append(createRevision: UInt64, version: UInt64, lease: Int64, deadline: Int64?) {
+        var fields: Fields = []
+        if createRevision != 0 { fields.insert(.createRevision) }
+        if version != 0 { fields.insert(.version) }
+        if lease != 0 { fields.insert(.lease) }
+        if deadline != nil { fields.insert(.deadline) }
+        bytes.append(fields.rawValue)
+        if createRevision != 0 { bytes.append(varint: createRevision) }
+        if version != 0 { bytes.append(varint: version) }
+        if lease != 0 { bytes.append(varint: UInt64(bitPattern: lease)) }
+        if let deadline { bytes.append(varint: UInt64(bitPattern: deadline)) }
+    }
+
+    // MARK: Reading
+
+    /// Visits the changes in order, until `body` returns false. It allocates nothing.
+    /// - Returns: whether it came to the end.
+    @discardableResult
+    func forEach(_ body: (Change) -> Bool) -> Bool {
+        // Keys are not used after the visit.
+        bytes.withUnsafeBytes { bytes in
+            var reader: Reader = Reader(bytes: bytes, position: start)
+            while reader.position < bytes.count {
+                let offset: Int = reader.position
+                let flags: UInt8 = reader.byte()
+                let revision: UInt64 = base &+ reader.varint()
+                let key: UnsafeRawBufferPointer = reader.counted()
+                if flags & Self.isPut != 0 { reader.skipRecord() }
+                if flags & Self.hasPrevious != 0 {
+                    _ = reader.varint()
+                    reader.skipRecord()
+                }
+                let change: Change = Change(
+                    revision: revision, key: key, offset: offset, byteCount: reader.position - offset)
+                guard body(change) else { return false }
+            }
+            return true
+        }
+    }
+
+    /// Decodes a change, with its previous record if the list has it.
+    func event(at offset: Int) -> KeyEvent {
+        // Everything is copied out.
+        bytes.withUnsafeBytes { bytes in
+            var reader: Reader = Reader(bytes: bytes, position: offset)
+            let flags: UInt8 = reader.byte()
+            let revision: UInt64 = base &+ reader.varint()
+            let key: [UInt8] = Array(reader.counted())
+            var event: KeyEvent =
+                flags & Self.isPut != 0
+                ? KeyEvent(.put, reader.record(key: key, modRevision: revision))
+                : KeyEvent(.delete, KeyRecord(key: key, modRevision: revision))
+            if flags & Self.hasPrevious != 0 {
+                let modRevision: UInt64 = reader.varint()
+                event.previous = reader.record(key: key, modRevision: modRevision)
+            }
+            return event
+        }
+    }
+
+    /// The numbers that a record has.
+    private struct Fields: OptionSet {
+        let rawValue: UInt8
+
+        static var createRevision: Fields { Fields(rawValue: 1) }
+        static var version: Fields { Fields(rawValue: 2) }
+        static var lease: Fields { Fields(rawValue: 4) }
+        static var deadline: Fields { Fields(rawValue: 8) }
+    }
+
+    private struct Reader {
+        let bytes: UnsafeRawBufferPointer
+        var position: Int
+
+        mutating func byte() -> UInt8 {
+            position += 1
+            return bytes[position - 1]
+        }
+
+        mutating func varint() -> UInt64 {
+            var (value, shift): (UInt64, UInt64) = (0, 0)
+            while true {
+                let next: UInt8 = byte()
+                value |= UInt64(next & 0x7F) &<< shift
+                if next < 0x80 { return value }
+                shift += 7
+            }
+        }
+
+        mutating func counted() -> UnsafeRawBufferPointer {
+            let count: Int = Int(varint())
+            position += count
+            return UnsafeRawBufferPointer(rebasing: bytes[position - count..<position])
+        }
+
+        mutating func skipRecord() {
+            for _ in 0..<byte().nonzeroBitCount { _ = varint() }
+            _ = counted()
+        }
+
+        mutating func record(key: [UInt8], modRevision: UInt64) -> KeyRecord {
+            let fields: Fields = Fields(rawValue: byte())
+            var record: KeyRecord = KeyRecord(key: key, modRevision: modRevision)
+            if fields.contains(.createRevision) { record.createRevision = varint() }
+            if fields.contains(.version) { record.version = varint() }
+            if fields.contains(.lease) { record.lease = Int64(bitPattern: varint()) }
+            if fields.contains(.deadline) { record.deadline = Int64(bitPattern: varint()) }
+            record.value = Array(counted())
+            return record
+        }
+    }
+}

@@ -1,0 +1,37 @@
+// Gives watches the history in the store's rows. Each call reads one view, so floor and rows are of one moment.
+package import Cluster
+package import Storage
+
+/// The history of a store.
+private struct StoredHistory: WatchHistory {
+    let store: any KeyValueStore
+
+    func bounds() throws(KeyspaceError) -> (revision: UInt64, floor: UInt64?) {
+        let keyspace: StoredKeyspace<StoreRows> = try view()
+        return (keyspace.revision, keyspace.hasHistory ? keyspace.floor : nil)
+    }
+
+    func replay(_ query: WatchQuery, from revision: UInt64) throws(KeyspaceError) -> WatchBatch {
+        let keyspace: StoredKeyspace<StoreRows> = try view()
+        guard keyspace.hasHistory else { throw .refused(.historyIsOff) }
+        // A store that is being replaced may be behind what the watch has seen.
+        guard revision <= keyspace.revision else { throw .refused(.futureRevision) }
+        return try keyspace.events(
+            in: query.range, from: revision, withPrevious: query.returnsPrevious, bytesMax: WatchLimits.batchBytes)
+    }
+
+    private func view() throws(KeyspaceError) -> StoredKeyspace<StoreRows> {
+        guard let keyspace = try StoredKeyspace(rows: StoreRows(store)) else { throw .refused(.futureRevision) }
+        return keyspace
+    }
+}
+
+extension WatchHub {
+    /// Creates the hub of a store whose machine appends to `ring`.
+    /// - Parameter matching: nil to match changes on `blocking`, where history is read.
+    package convenience init(
+        ring: ChangeRing, store: any KeyValueStore, blocking: any BlockingExecutor, matching: Matching? = nil
+    ) {
+        self.init(ring: ring, history: StoredHistory(store: store), blocking: blocking, matching: matching)
+    }
+}

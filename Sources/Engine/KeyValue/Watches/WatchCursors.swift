@@ -1,0 +1,288 @@
+// Where each watcher is. A watcher has no queue: it is the next revision that it has not seen, and the last one that
+// may concern it. Each change is matched once against all ranges. A watcher that waits gets its events straight away;
+// any other only notes their revisions, and reads them from the ring or from history when it asks. So a watcher whose
+// keys do not change moves with the ring, at no cost. It must get each change once and in order, or an end.
+
+/// The watchers of one node. It has no lock, no clock and no thread.
+struct WatchCursors: Sendable {
+    typealias Completion = @Sendable (Result<WatchBatch, WatchEnd>) -> Void
+
+    /// A read of history, which ends with ``WatchCursors/finishReplay(of:_:)``.
+    struct Replay: Sendable {
+        let watcher: UInt64
+        let query: WatchQuery
+        let from: UInt64
+    }
+
+    private struct Cursor {
+        let query: WatchQuery
+        /// No earlier revision is reported any more. It is not kept up while the watcher is not behind.
+        var next: UInt64
+        /// The last matched revision that may concern the watcher.
+        var lastMatch: UInt64
+        var pull: Completion?
+        /// The revision that a requested progress notice must reach.
+        var progress: UInt64?
+        /// The watcher is in `behind` or `toReplay`, or its replay is under way.
+        var isCatchingUp: Bool = false
+        var end: WatchEnd?
+
+        var isBehind: Bool { next <= lastMatch }
+    }
+
+    /// The bytes of the ring that one turn matches, and that it reads for one watcher and for all that are behind.
+    private static let sliceBytes: Int = 256 * 1024
+    private static let catchUpBytesMax: Int = 8 * 1024 * 1024
+
+    private let ring: ChangeRing
+    private var cursors: [UInt64: Cursor] = [:]
+    private var index: WatchIndex = WatchIndex()
+    /// The changes through this revision are matched.
+    private(set) var matched: UInt64 = 0
+    /// Watchers that have asked and are behind, in the order of their turns; then those of them that need history.
+    private var behind: [UInt64] = []
+    private var toReplay: ArraySlice<UInt64> = []
+    private var replayCount: Int = 0
+    private var awaitingProgress: Set<UInt64> = []
+    private var replies: [(Completion, Result<WatchBatch, WatchEnd>)] = []
+
+    init(ring: ChangeRing) { self.ring = ring }
+
+    var isEmpty: Bool { cursors.isEmpty }
+    /// Whether ``catchUp()`` has work.
+    var hasBacklog: Bool { !behind.isEmpty }
+
+    /// Removes the answers that are ready. The caller gives them to the watchers.
+    mutating func drainReplies() -> [(Completion, Result<WatchBatch, WatchEnd>)] { exchange(&replies, with: []) }
+
+    // MARK: What watchers ask
+
+    mutating func add(_ watcher: UInt64, _ query: WatchQuery, from first: UInt64) {
+        if cursors.isEmpty { advance(to: ring.bounds.newest) }
+        cursors[watcher] = Cursor(query: query, next: first, lastMatch: matched)
+        index.add(watcher, of: query.range)
+    }
+
+    mutating func remove(_ watcher: UInt64) {
+        end(watcher, .closed)
+        cursors[watcher] = nil
+        if cursors.isEmpty { ring.hold(after: nil) }
+    }
+
+    mutating func pull(_ watcher: UInt64, _ completion: @escaping Completion) {
+        guard let cursor: Cursor = cursors[watcher] else { return replies.append((completion, .failure(.closed))) }
+        if let end: WatchEnd = cursor.end { return replies.append((completion, .failure(end))) }
+        guard cursor.pull == nil else {
+            let why: String = "the watch is asked for events twice at a time; wait for the first answer"
+            return replies.append((completion, .failure(.refused(.invalid(why)))))
+        }
+        cursors[watcher]?.pull = completion
+        settle(watcher)
+    }
+
+    mutating func requestProgress(_ watcher: UInt64) {
+        let newest: UInt64 = ring.bounds.newest
+        cursors[watcher]?.progress = newest
+        settle(watcher)
+    }
+
+    mutating func endAll(_ reason: WatchEnd) {
+        for watcher in cursors.keys.sorted() { end(watcher, reason) }
+    }
+
+    // MARK: New changes
+
+    /// Matches the next slice of the ring.
+    /// - Returns: whether there were changes, and none of them concerned a watcher.
+    mutating func match() -> Bool {
+        guard !cursors.isEmpty else { return false }
+        var wasInVain: Bool = false
+        if let slice: ChangeRing.Slice = ring.slice(from: matched + 1, bytesMax: Self.sliceBytes) {
+            let matches: [WatchIndex.Match] = index.matches(in: slice, after: matched)
+            wasInVain = matches.isEmpty && slice.through > matched
+            advance(to: slice.through)
+            var decoded: [WatchIndex.Place: KeyEvent] = [:]
+            for match in matches { announce(match, in: slice, &decoded) }
+        } else {
+            skip(to: max(matched, ring.bounds.start))
+        }
+        for watcher in exchange(&awaitingProgress, with: []).sorted() { settle(watcher) }
+        return wasInVain
+    }
+
+    private mutating func advance(to revision: UInt64) {
+        matched = revision
+        ring.hold(after: revision)
+    }
+
+    private mutating func announce(
+        _ match: WatchIndex.Match, in slice: ChangeRing.Slice, _ decoded: inout [WatchIndex.Place: KeyEvent]
+    ) {
+        // All watchers of the group share the two forms of its events.
+        var (whole, short): ([KeyEvent]?, [KeyEvent]?) = (nil, nil)
+        for watcher in match.watchers {
+            guard let cursor: Cursor = cursors[watcher] else { continue }
+            let first: UInt64 = match.revisions.lowerBound
+            cursors[watcher]?.lastMatch = match.revisions.upperBound
+            if cursor.isBehind { continue }
+            cursors[watcher]?.next = max(cursor.next, first)
+            guard cursor.pull != nil, cursor.next <= first, let places: [WatchIndex.Place] = match.places else {
+                settle(watcher)
+                continue
+            }
+            let events: [KeyEvent] =
+                whole
+                ?? places.map { place in
+                    let event: KeyEvent = decoded[place] ?? slice.lists[place.list].event(at: place.offset)
+                    decoded[place] = event
+                    return event
+                }
+            whole = events
+            if !cursor.query.returnsPrevious, short == nil { short = events.withoutPrevious }
+            let shown: [KeyEvent] = cursor.query.returnsPrevious ? events : short ?? []
+            deliver(fromRing: WatchBatch(events: shown, revision: matched), to: watcher, cursor.query)
+        }
+    }
+
+    /// Passes revisions that the ring does not have. Any of them may concern any watcher.
+    private mutating func skip(to revision: UInt64) {
+        let first: UInt64 = matched + 1
+        advance(to: revision)
+        for watcher in cursors.keys.sorted() {
+            guard var cursor: Cursor = cursors[watcher] else { continue }
+            if !cursor.isBehind { cursor.next = max(cursor.next, first) }
+            cursor.lastMatch = revision
+            cursors[watcher] = cursor
+            settle(watcher)
+        }
+    }
+
+    // MARK: Watchers that are behind
+
+    /// Reads the ring for watchers that have asked and are behind, in turns.
+    mutating func catchUp() {
+        var bytes: Int = 0
+        let waiting: [UInt64] = exchange(&behind, with: [])
+        for (place, watcher) in waiting.enumerated() {
+            guard bytes < Self.catchUpBytesMax else { return behind.insert(contentsOf: waiting[place...], at: 0) }
+            guard let cursor: Cursor = cursors[watcher], cursor.end == nil else { continue }
+            let last: UInt64 = cursor.lastMatch
+            guard let slice: ChangeRing.Slice = ring.slice(from: cursor.next, through: last, bytesMax: Self.sliceBytes)
+            else {
+                toReplay.append(watcher)
+                continue
+            }
+            bytes += slice.lists.reduce(0) { $0 + $1.byteCount }
+            var batch: WatchBatch = slice.batch(of: cursor.query.range, from: cursor.next)
+            if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
+            cursors[watcher]?.isCatchingUp = false
+            deliver(fromRing: batch, to: watcher, cursor.query)
+        }
+    }
+
+    /// The next read of history that may begin.
+    mutating func beginReplay() -> Replay? {
+        while replayCount < WatchLimits.replaysMax, let watcher: UInt64 = toReplay.popFirst() {
+            guard let cursor: Cursor = cursors[watcher], cursor.end == nil else { continue }
+            replayCount += 1
+            return Replay(watcher: watcher, query: cursor.query, from: cursor.next)
+        }
+        return nil
+    }
+
+    mutating func finishReplay(of watcher: UInt64, _ result: Result<WatchBatch, WatchEnd>) {
+        replayCount -= 1
+        cursors[watcher]?.isCatchingUp = false
+        switch result {
+        case .success(let batch): deliver(batch, to: watcher)
+        case .failure(let reason): end(watcher, reason)
+        }
+    }
+
+    // MARK: Answers
+
+    /// Answers or schedules the request of a watcher, if it has one and anything is due.
+    private mutating func settle(_ watcher: UInt64) {
+        guard let cursor: Cursor = cursors[watcher], let pull: Completion = cursor.pull, !cursor.isCatchingUp else {
+            return
+        }
+        if cursor.isBehind {
+            cursors[watcher]?.isCatchingUp = true
+            return behind.append(watcher)
+        }
+        guard let progress: UInt64 = cursor.progress else { return }
+        // Never before the watch's start, because clients resume from a notice (etcd #20221).
+        let seen: UInt64 = max(matched, cursor.next - 1)
+        guard progress <= seen else {
+            awaitingProgress.insert(watcher)
+            return
+        }
+        cursors[watcher]?.pull = nil
+        cursors[watcher]?.progress = nil
+        replies.append((pull, .success(WatchBatch(events: [], revision: seen))))
+    }
+
+    private mutating func deliver(fromRing batch: WatchBatch, to watcher: UInt64, _ query: WatchQuery) {
+        if query.returnsPrevious, batch.events.contains(where: \.isWithoutHistory) {
+            return end(watcher, .refused(.historyIsOff))
+        }
+        deliver(batch, to: watcher)
+    }
+
+    /// Moves a watcher past a batch that begins at its next revision.
+    private mutating func deliver(_ batch: WatchBatch, to watcher: UInt64) {
+        guard var cursor: Cursor = cursors[watcher], let pull: Completion = cursor.pull else { return }
+        var batch: WatchBatch = batch
+        if KeyspaceMutant.isOn(.droppedEvent) { batch.events.removeAll { $0.record.modRevision.isMultiple(of: 16) } }
+        if batch.revision >= cursor.lastMatch { batch.revision = max(batch.revision, matched) }
+        cursor.next = batch.revision + 1
+        if !batch.events.isEmpty {
+            cursor.pull = nil
+            replies.append((pull, .success(batch)))
+        }
+        cursors[watcher] = cursor
+        if batch.events.isEmpty { settle(watcher) }
+    }
+
+    private mutating func end(_ watcher: UInt64, _ reason: WatchEnd) {
+        guard var cursor: Cursor = cursors[watcher], cursor.end == nil else { return }
+        index.remove(watcher, of: cursor.query.range)
+        cursor.end = reason
+        if let pull: Completion = cursor.pull.take() { replies.append((pull, .failure(reason))) }
+        cursors[watcher] = cursor
+    }
+}
+
+extension ChangeRing.Slice {
+    /// The events of a range from a revision on, in whole revisions.
+    fileprivate func batch(of range: KeyRange, from first: UInt64) -> WatchBatch {
+        var batch: WatchBatch = WatchBatch(events: [], revision: through)
+        var (bytes, last): (Int, UInt64) = (0, 0)
+        for list in lists {
+            let isWhole: Bool = list.forEach { change in
+                guard change.revision >= first, range.contains(bytes: change.key) else { return true }
+                guard bytes < WatchLimits.batchBytes || change.revision == last else {
+                    batch.revision = change.revision - 1
+                    return false
+                }
+                batch.events.append(list.event(at: change.offset))
+                bytes += change.byteCount + MemoryLayout<KeyEvent>.stride
+                last = change.revision
+                return true
+            }
+            guard isWhole else { break }
+        }
+        return batch
+    }
+}
+
+extension KeyEvent {
+    /// Whether history was off when the change was made, so that its previous record is unknown.
+    fileprivate var isWithoutHistory: Bool { kind == .put ? record.createRevision == 0 : previous == nil }
+}
+
+extension [KeyEvent] {
+    fileprivate var withoutPrevious: [KeyEvent] {
+        contains { $0.previous != nil } ? map { KeyEvent($0.kind, $0.record) } : self
+    }
+}

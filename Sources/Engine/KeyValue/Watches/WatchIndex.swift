@@ -1,0 +1,110 @@
+// Finds the watchers of a changed key. A change that nobody watches costs one hash lookup and one search of a tree,
+// however many watchers there are. Watchers of the same range form a group, and share its events.
+
+/// The watchers by their ranges.
+struct WatchIndex: Sendable {
+    /// The changes of a slice that concern one group.
+    struct Match {
+        let watchers: [UInt64]
+        var revisions: ClosedRange<UInt64>
+        /// Where the changes are; nil if they are too many for one batch.
+        var places: [Place]?
+        fileprivate var byteCount: Int = 0
+    }
+
+    /// A change in a slice of the ring.
+    struct Place: Hashable {
+        let list: Int
+        let offset: Int
+    }
+
+    private struct Group {
+        var watchers: [UInt64] = []
+        /// The handle in `spans`, if the range is one.
+        var span: Int?
+    }
+
+    /// The places that the matches of one slice list together.
+    private static let placesMax: Int = 65_536
+
+    private var groups: [Group] = []
+    private var free: [Int] = []
+    private var byRange: [KeyRange: Int] = [:]
+    /// By the key's hash, so that a lookup needs no copy of the key.
+    private var keys: [Int: [(range: KeyRange, group: Int)]] = [:]
+    private var spans: SpanTree = SpanTree()
+
+    mutating func add(_ watcher: UInt64, of range: KeyRange) {
+        if let group: Int = byRange[range] { return groups[group].watchers.append(watcher) }
+        let group: Int = free.popLast() ?? groups.count
+        if group == groups.count { groups.append(Group()) }
+        byRange[range] = group
+        groups[group].watchers = [watcher]
+        switch range {
+        // The bytes are only hashed.
+        case .key(let key): keys[key.withUnsafeBytes(Self.hash), default: []].append((range, group))
+        case .span(let from, let to): groups[group].span = spans.insert(from: from, to: to, value: group)
+        }
+    }
+
+    mutating func remove(_ watcher: UInt64, of range: KeyRange) {
+        guard let group: Int = byRange[range], let place: Int = groups[group].watchers.firstIndex(of: watcher) else {
+            return
+        }
+        groups[group].watchers.remove(at: place)
+        guard groups[group].watchers.isEmpty else { return }
+        if let span: Int = groups[group].span { spans.remove(span) }
+        if case .key(let key) = range {
+            // The bytes are only hashed.
+            let hash: Int = key.withUnsafeBytes(Self.hash)
+            keys[hash]?.removeAll { $0.group == group }
+            if keys[hash]?.isEmpty == true { keys[hash] = nil }
+        }
+        groups[group] = Group()
+        byRange[range] = nil
+        free.append(group)
+    }
+
+    /// The groups that the changes after a revision concern, in the order of their first changes.
+    func matches(in slice: ChangeRing.Slice, after revision: UInt64) -> [Match] {
+        var matches: [Match] = []
+        var byGroup: [Int: Int] = [:]
+        var placeCount: Int = 0
+        for (number, list) in slice.lists.enumerated() {
+            list.forEach { change in
+                guard change.revision > revision else { return true }
+                forEachGroup(of: change.key) { group in
+                    let match: Int = byGroup[group] ?? matches.count
+                    if match == matches.count {
+                        byGroup[group] = match
+                        let revisions: ClosedRange<UInt64> = change.revision...change.revision
+                        matches.append(Match(watchers: groups[group].watchers, revisions: revisions, places: []))
+                    }
+                    matches[match].revisions = matches[match].revisions.lowerBound...change.revision
+                    if matches[match].byteCount >= WatchLimits.batchBytes || placeCount >= Self.placesMax {
+                        matches[match].places = nil
+                    } else {
+                        matches[match].places?.append(Place(list: number, offset: change.offset))
+                        matches[match].byteCount += change.byteCount + MemoryLayout<KeyEvent>.stride
+                        placeCount += 1
+                    }
+                }
+                return true
+            }
+        }
+        return matches
+    }
+
+    private func forEachGroup(of key: UnsafeRawBufferPointer, _ body: (Int) -> Void) {
+        if !keys.isEmpty, let candidates: [(range: KeyRange, group: Int)] = keys[Self.hash(key)] {
+            for candidate in candidates where candidate.range.contains(bytes: key) { body(candidate.group) }
+        }
+        spans.forEach(containing: key, body)
+    }
+
+    private static func hash(_ key: UnsafeRawBufferPointer) -> Int {
+        var hasher: Hasher = Hasher()
+        hasher.combine(bytes: key)
+        return hasher.finalize()
+    }
+}
