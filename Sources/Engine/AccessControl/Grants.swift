@@ -54,6 +54,36 @@ public struct Grants: Hashable, Sendable {
         holds(action, .key) { $0.isPrefix && prefix.starts(with: $0.pattern) }
     }
 
+    /// Whether the permissions together cover every possible key from `from` to `to`, which is excluded; nil means no
+    /// end. An interval without keys counts as its start.
+    /// - Complexity: O(permissions of the user) for each permission that the interval needs.
+    package func allows(_ action: Action, keysFrom from: [UInt8], to: [UInt8]?) -> Bool {
+        if isAdministrator { return true }
+        // No key is empty.
+        var next: [UInt8] = from.isEmpty ? [0] : from
+        while true {
+            var covering: Permission?
+            for permission in lists.joined() where permission.action == action && permission.kind == .key {
+                guard permission.isPrefix ? next.starts(with: permission.pattern) : next == permission.pattern else {
+                    continue
+                }
+                // The shortest prefix reaches furthest.
+                if covering.map({ !$0.isPrefix || permission.pattern.count < $0.pattern.count }) ?? true {
+                    covering = permission
+                }
+            }
+            guard let covering else { return false }
+            if covering.isPrefix {
+                guard let last: Int = covering.pattern.lastIndex(where: { $0 != 0xFF }) else { return true }
+                next = Array(covering.pattern[...last])
+                next[last] += 1
+            } else {
+                next.append(0)
+            }
+            if let to, !next.lexicographicallyPrecedes(to) { return true }
+        }
+    }
+
     @inlinable
     func holds(_ action: Action, _ kind: Permission.Kind, where matches: (Permission) -> Bool) -> Bool {
         if isAdministrator { return true }

@@ -91,6 +91,7 @@ enum KeyMethod: CaseIterable {
         switch answer {
         case .failed(let error, let id): throw error.status.named(id)
         case .refused(let refusal, let id): throw RPCError(refusal).named(id)
+        case .keyspace: throw RPCError.unexpectedAnswer
         case .value(nil): return []
         case .value(let value): return try Self.encoded(Methods.Get.Output(value))
         case .number(let number):
@@ -166,6 +167,9 @@ struct KeyCall {
 }
 
 extension RPCError {
+    /// No method of `KeyValue` asks for keys with revisions.
+    static let unexpectedAnswer: RPCError = RPCError(code: .internalError, message: "the answer is of another kind")
+
     func named(_ id: String?) -> RPCError {
         var status = self
         if let id { status.metadata.replaceOrAddString(id, forKey: FailedRequests.header) }

@@ -60,6 +60,7 @@ struct KeyPipeline {
         switch (answer, kinds[position]) {
         case (.failed(let error, let id), _): refuse(error.status.named(id), at: position)
         case (.refused(let refusal, let id), _): refuse(RPCError(refusal).named(id), at: position)
+        case (.keyspace, _): refuse(.unexpectedAnswer, at: position)
         case (.value(let value), _): add(.get(Strata_V1_GetResponse(value)), at: position, bytes: value?.count ?? 0)
         case (.number(let sum), .increment): add(.increment(.with { $0.value = Int64(bitPattern: sum) }), at: position)
         case (.number(let number), .delete): add(.delete(.with { $0.revision = number }), at: position)

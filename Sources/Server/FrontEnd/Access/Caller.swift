@@ -125,7 +125,8 @@ package final class Caller: Sendable {
         try require(.read, "") { _ in true }
     }
 
-    private func require(
+    /// Throws, and records the attempt under the name of a resource, unless the caller's grants pass a test.
+    func require(
         _ action: Action, _ resource: @autoclosure () -> String, where isAllowed: (Grants) -> Bool
     ) throws(AccessRefusal) {
         if case .anyone = identity { return }

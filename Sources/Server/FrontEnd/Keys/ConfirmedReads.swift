@@ -13,6 +13,8 @@ final class ConfirmedReads {
     static let diskTasksMax = 2
     static let diskTaskKeysMax = 32
     static let diskTaskBytesMax = 1024 * 1024
+    /// The transactions and ranges of one connection that are with the readers.
+    static let evaluationsMax: Int = 2
 
     let store: any KeyValueBatchService
     private let open: OpenRequests
@@ -21,6 +23,8 @@ final class ConfirmedReads {
     private var withoutRoom: [ObjectIdentifier: [(read: OpenRequest, key: [UInt8])]] = [:]
     private var forDisk = CircularBuffer<RequestBatch>()
     private var diskTasks = 0
+    /// By client, so that the long ranges of one do not make the others queue here. Each batch is one read.
+    private var evaluations: [ObjectIdentifier: (running: Int, waiting: CircularBuffer<RequestBatch>)] = [:]
 
     init(store: any KeyValueBatchService, open: OpenRequests, users: UsersWait) {
         self.store = store
@@ -37,7 +41,9 @@ final class ConfirmedReads {
         }
     }
 
+    /// - Parameter key: empty for a request about keys with revisions.
     func serve(_ read: OpenRequest, key: UnsafeRawBufferPointer) {
+        if let request: KeyspaceRequest = read.keyspace?.request { return serve(read, request) }
         guard findsRoom(read, key: key), !store.withValueInMemory(of: key, { release($0, to: read, key: key) }) else {
             return
         }
@@ -108,7 +114,59 @@ final class ConfirmedReads {
         startDiskTasks()
     }
 
+    // MARK: Transactions and ranges
+
+    private func serve(_ read: OpenRequest, _ request: KeyspaceRequest) {
+        guard findsRoom(read, key: .noKey) else { return }
+        if let answer: KeyspaceAnswer = store.answerInMemory(request) { return release(answer, to: read, request) }
+        let client: any KeyClient = read.request.client
+        let batch: RequestBatch = open.beginBatch()
+        batch.append(read)
+        guard evaluations[ObjectIdentifier(client)]?.running ?? 0 < Self.evaluationsMax else {
+            evaluations[ObjectIdentifier(client)]?.waiting.append(batch)
+            return
+        }
+        evaluations[ObjectIdentifier(client), default: (0, CircularBuffer(initialCapacity: 1))].running += 1
+        let done = open.mailbox.callback { [self] (result: Result<KeyspaceAnswer, RequestError>) in
+            if let read: OpenRequest = batch.take(0) {
+                switch result {
+                case .success(let answer): release(answer, to: read, request)
+                case .failure(let error): open.answer(read, with: .failed(error))
+                }
+            }
+            finishEvaluation(of: client)
+        }
+        store.read(request, completion: done)
+    }
+
+    private func finishEvaluation(of client: any KeyClient) {
+        let id: ObjectIdentifier = ObjectIdentifier(client)
+        evaluations[id]?.running -= 1
+        while evaluations[id]?.running ?? 0 < Self.evaluationsMax, let batch = evaluations[id]?.waiting.popFirst() {
+            if let read: OpenRequest = batch.take(0) { serve(read, key: .noKey) }
+        }
+        if evaluations[id]?.running == 0 { evaluations[id] = nil }
+    }
+
     // MARK: Permissions
+
+    private func release(_ answer: KeyspaceAnswer, to read: OpenRequest, _ request: KeyspaceRequest) {
+        let caller: Caller = read.request.caller
+        guard caller.isUser else { return open.answer(read, with: .keyspace(answer)) }
+        let answerIfAllowed: () -> Void = { [open] in
+            do throws(AccessRefusal) {
+                open.answer(read, with: .keyspace(try caller.visiblePart(of: answer, to: request)))
+            } catch {
+                open.answer(read, with: .refused(error))
+            }
+        }
+        if !read.isCheckedAgain || caller.isConfirmed { return answerIfAllowed() }
+        let bytes: Int = request.byteCount + answer.encoded.count
+        guard users.hasRoom(for: UsersWait.bytesMax / 2 + bytes) else {
+            return users.enqueue(read, bytes: request.byteCount) { [self] in serve(read, request) }
+        }
+        users.enqueue(read, bytes: bytes, proceed: answerIfAllowed)
+    }
 
     /// Passes on what was read if the caller may still read it: the read may have waited.
     private func release(_ value: UnsafeRawBufferPointer?, to read: OpenRequest, key: UnsafeRawBufferPointer) {
@@ -132,6 +190,11 @@ final class ConfirmedReads {
             open.answer(read, with: .refused(error))
         }
     }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Stands for the key of a read that is a ``KeyspaceRequest``.
+    static var noKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }
 
 extension [UInt8]? {

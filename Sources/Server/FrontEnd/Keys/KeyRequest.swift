@@ -10,6 +10,8 @@ package enum KeyAnswer {
     case number(UInt64)
     /// What a read found. The bytes are valid only during ``KeyClient/accept(_:to:)``.
     case value(UnsafeRawBufferPointer?)
+    /// The answer to a ``KeyspaceRequest``, which may be a refusal.
+    case keyspace(KeyspaceAnswer)
     /// `id` names the request in the node's log, if the failure is logged there.
     case failed(RequestError, id: String? = nil)
     case refused(AccessRefusal, id: String? = nil)
@@ -73,6 +75,7 @@ package struct KeyRequest {
 /// The metrics of one front end's operations on keys.
 package struct KeyOperations: Sendable {
     package let get, put, delete, increment, session: OperationMetrics
+    package let range, transaction, lease, history, watch: OperationMetrics
 
     package init(_ metrics: RequestMetrics, of frontEnd: FrontEnd) {
         get = metrics.operation("Get", of: frontEnd)
@@ -80,6 +83,11 @@ package struct KeyOperations: Sendable {
         delete = metrics.operation("Delete", of: frontEnd)
         increment = metrics.operation("Increment", of: frontEnd)
         session = metrics.operation("Session", of: frontEnd)
+        range = metrics.operation("Range", of: frontEnd)
+        transaction = metrics.operation("Transaction", of: frontEnd)
+        lease = metrics.operation("Lease", of: frontEnd)
+        history = metrics.operation("History", of: frontEnd)
+        watch = metrics.operation("Watch", of: frontEnd)
     }
 
     package func of(_ operation: KeyOperation) -> OperationMetrics {
@@ -89,6 +97,28 @@ package struct KeyOperations: Sendable {
         case .write(.delete, _), .write(.deleteCounting, _): delete
         case .write(.increment, _): increment
         case .openSession, .closeSession: session
+        case .keyspace(let request, _, _): of(request)
+        }
+    }
+
+    /// A transaction of one step without comparisons counts as that step.
+    package func of(_ request: KeyspaceRequest) -> OperationMetrics {
+        switch request {
+        case .grantLease, .renewLease, .revokeLease, .describeLease, .listLeases: lease
+        case .compact, .setHistory: history
+        case .transaction(let whole):
+            whole.comparisons.isEmpty && whole.success.count == 1 ? of(whole.success[0]) : transaction
+        }
+    }
+
+    private func of(_ step: TransactionStep) -> OperationMetrics {
+        switch step {
+        case .range(let query): if case .key = query.range { get } else { range }
+        case .anyKey: range
+        case .put, .append, .overwrite, .expire, .copy: put
+        case .delete, .deleteAll: delete
+        case .increment, .incrementDecimal: increment
+        case .transaction: transaction
         }
     }
 }
@@ -100,6 +130,8 @@ package enum KeyOperation: Sendable {
     /// The session belongs to the caller.
     case openSession
     case closeSession(client: UInt64)
+    /// `session` is for a request that can write, `consistency` for one that can't.
+    case keyspace(KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency)
 
     /// The size of the keys and the value.
     package var byteCount: Int {
@@ -108,6 +140,7 @@ package enum KeyOperation: Sendable {
         case .get(let key, _), .write(.delete(let key), _), .write(.increment(let key, _), _): key.count
         case .write(.deleteCounting(let keys), _): keys.reduce(0) { $0 + $1.count }
         case .openSession, .closeSession: 0
+        case .keyspace(let request, _, _): request.byteCount
         }
     }
 }

@@ -9,8 +9,8 @@ import NIOCore
 
 /// The request layer of one event loop. Each request gets exactly one answer, unless its client is gone.
 package final class KeyRequests {
-    private let loop: any EventLoop
-    private let findStore: RequestLayer.Store
+    let loop: any EventLoop
+    let findStore: RequestLayer.Store
     private let open: OpenRequests
     private let users: UsersWait
     /// Nil until the node has started.
@@ -29,6 +29,9 @@ package final class KeyRequests {
         users = UsersWait(open)
     }
 
+    /// Carries the engine's answers to this loop.
+    var mailbox: OpenRequests.Mailbox { open.mailbox }
+
     /// Submits any operation.
     package func submit(_ operation: KeyOperation, _ request: KeyRequest) {
         let change: KeyValueChange
@@ -38,11 +41,12 @@ package final class KeyRequests {
         case .write(let write, let session): change = .write(write, session: session)
         case .openSession: change = .openSession(request.caller.sessionOwner)
         case .closeSession(let client): change = .closeSession(client: client)
+        case .keyspace(let wanted, let session, let consistency):
+            return wanted.canWrite ? write(wanted, session, request) : read(wanted, consistency, request)
         }
         guard let write = open.admit(request, isWrite: true) else { return }
         let bytes = operation.byteCount
-        // While earlier writes wait, later ones must not overtake them.
-        if request.caller.isUser, !users.isEmpty || !request.caller.isConfirmed {
+        if mustWaitForUsers(request.caller) {
             users.enqueue(write, bytes: bytes) { [self] in add(change, bytes: bytes, write) }
         } else {
             add(change, bytes: bytes, write)
@@ -63,6 +67,24 @@ package final class KeyRequests {
         }
     }
 
+    /// Submits a put without a session, whose key ends after 1 to ``KeyValueWrites/timeToLiveMax`` milliseconds. It is
+    /// answered like a plain put. The buffers are read only during the call.
+    package func put(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64, _ request: KeyRequest
+    ) {
+        guard let write: OpenRequest = open.admit(request, isWrite: true) else { return }
+        guard mustWaitForUsers(request.caller) else {
+            return add(key: key, value: value, milliseconds: milliseconds, write)
+        }
+        let (key, value): ([UInt8], [UInt8]) = (Array(key), Array(value))
+        users.enqueue(write, bytes: key.count + value.count) { [self] in
+            // Both are copied before the call returns.
+            key.withUnsafeBytes { key in
+                value.withUnsafeBytes { add(key: key, value: $0, milliseconds: milliseconds, write) }
+            }
+        }
+    }
+
     /// Submits a read. The buffer is read only during the call.
     package func get(_ key: UnsafeRawBufferPointer, _ consistency: ReadConsistency, _ request: KeyRequest) {
         guard var read = open.admit(request, isWrite: false) else { return }
@@ -73,13 +95,20 @@ package final class KeyRequests {
             } catch {
                 return open.answer(read, with: .refused(error))
             }
-            // A caller who accepts stale values is judged by the users that this node has.
-            read.isCheckedAgain = request.caller.isUser && (consistency == .linearizable || consistency == .lease)
+            read.isCheckedAgain = request.caller.needsConfirmation(for: consistency)
         }
         guard let reads = started(for: read) else { return }
         if let problem = KeyValueLimits.check(key: key, valueBytes: 0) {
             return open.answer(read, with: .failed(problem))
         }
+        confirm(read, key: key, consistency, reads)
+    }
+
+    /// Serves a read, at once or under the confirmation of this pass.
+    private func confirm(
+        _ read: consuming OpenRequest, key: UnsafeRawBufferPointer, _ consistency: ReadConsistency,
+        _ reads: ConfirmedReads
+    ) {
         if reads.store.confirmAtOnce(consistency) { return reads.serve(read, key: key) }
         if let place = readers.firstIndex(where: { $0.consistency == consistency }) {
             return readers[place].batch.append(read, key: key)
@@ -91,6 +120,9 @@ package final class KeyRequests {
 
     /// Serves the reads that found no room in this client. The client then sends the answers.
     package func resume(_ client: any KeyClient) { reads?.resume(client) }
+
+    /// While earlier writes wait, later ones must not overtake them.
+    private func mustWaitForUsers(_ caller: Caller) -> Bool { caller.isUser && (!users.isEmpty || !caller.isConfirmed) }
 
     /// Checks a change by users that are up to date, and adds it to the pass's writes.
     private func add(_ change: KeyValueChange, bytes: Int, _ write: OpenRequest) {
@@ -115,6 +147,26 @@ package final class KeyRequests {
         }
     }
 
+    private func add(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64, _ write: OpenRequest
+    ) {
+        if write.request.caller.isChecked {
+            do throws(AccessRefusal) {
+                try write.request.caller.require(.write, .key(Array(key)))
+                try write.request.countAgainstRates(bytes: key.count + value.count)
+            } catch {
+                return open.answer(write, with: .refused(error))
+            }
+        }
+        guard started(for: write) != nil else { return }
+        do throws(RequestError) {
+            try writes.put(key: key, value: value, milliseconds: milliseconds)
+            addWriter(write)
+        } catch {
+            open.answer(write, with: .failed(error))
+        }
+    }
+
     private func addWriter(_ write: consuming OpenRequest) {
         if writers == nil { writers = beginBatch() }
         writers?.append(write)
@@ -128,6 +180,62 @@ package final class KeyRequests {
         case .failure(let error): open.answer(request, with: .failed(error))
         }
         return reads
+    }
+
+    // MARK: Keys with revisions
+
+    private func read(_ wanted: KeyspaceRequest, _ consistency: ReadConsistency, _ request: KeyRequest) {
+        guard var read: OpenRequest = open.admit(request, isWrite: false),
+            let (permitted, reads) = check(wanted, session: nil, read)
+        else { return }
+        read.keyspace = OpenRequest.Keyspace(permitted)
+        read.isCheckedAgain = request.caller.needsConfirmation(for: consistency)
+        confirm(read, key: .noKey, consistency, reads)
+    }
+
+    private func write(_ wanted: KeyspaceRequest, _ session: WriteSequence?, _ request: KeyRequest) {
+        guard let write: OpenRequest = open.admit(request, isWrite: true) else { return }
+        guard mustWaitForUsers(request.caller) else { return add(wanted, session, write) }
+        users.enqueue(write, bytes: wanted.byteCount) { [self] in add(wanted, session, write) }
+    }
+
+    private func add(_ wanted: KeyspaceRequest, _ session: WriteSequence?, _ write: OpenRequest) {
+        guard let (permitted, _) = check(wanted, session: session, write) else { return }
+        var write: OpenRequest = write
+        if write.request.caller.isUser || permitted.isAdministrative {
+            write.keyspace = OpenRequest.Keyspace(permitted)
+        }
+        do throws(RequestError) {
+            try writes.append(permitted, session: session)
+            addWriter(write)
+        } catch {
+            open.answer(write, with: .failed(error))
+        }
+    }
+
+    /// Returns the request as the store may get it, or answers it.
+    private func check(
+        _ wanted: KeyspaceRequest, session: WriteSequence?, _ admitted: OpenRequest
+    ) -> (KeyspaceRequest, ConfirmedReads)? {
+        let caller: Caller = admitted.request.caller
+        var permitted: KeyspaceRequest = wanted
+        if caller.isChecked {
+            do throws(AccessRefusal) {
+                permitted = try caller.permitted(wanted)
+                try admitted.request.countAgainstRates(bytes: wanted.byteCount)
+            } catch {
+                open.answer(admitted, with: .refused(error))
+                return nil
+            }
+            if let failure: RequestError = caller.failure(usingSession: session?.client) {
+                open.answer(admitted, with: .failed(failure))
+                return nil
+            }
+        }
+        guard let reads: ConfirmedReads = started(for: admitted) else { return nil }
+        guard let refusal: KeyspaceAnswer = reads.store.refusal(of: permitted) else { return (permitted, reads) }
+        open.answer(admitted, with: .keyspace(refusal))
+        return nil
     }
 
     // MARK: The end of a pass
@@ -157,16 +265,34 @@ package final class KeyRequests {
         let runs = writes.drain()
         var starts = [0]
         for run in runs { starts.append(starts[starts.count - 1] + run.count) }
-        let answered = open.mailbox.callback { [open, starts] (run: Int, result: Result<UInt64, RequestError>) in
+        let answered = open.mailbox.callback { [open, starts] (run: Int, result: Result<RunAnswer, RequestError>) in
             for place in starts[run]..<starts[run + 1] {
                 guard let write = batch.take(place) else { continue }
                 switch result {
-                case .success(let first): open.answer(write, with: .number(first &+ UInt64(place - starts[run])))
+                case .success(.first(let first)):
+                    open.answer(write, with: .number(first &+ UInt64(place - starts[run])))
+                case .success(.each(let answers)):
+                    open.answer(write, with: write.answer(from: answers[place - starts[run]]))
                 case .failure(let error): open.answer(write, with: .failed(error))
                 }
             }
         }
         store.propose(runs) { answered(($0, $1)) }
+    }
+}
+
+extension OpenRequest {
+    /// What the client is told of a write that went through the log.
+    fileprivate func answer(from applied: CommandAnswer) -> KeyAnswer {
+        switch applied.keyspaceAnswer {
+        case .failure(let error): return .failed(error)
+        case .success(let answer):
+            guard request.caller.isUser, let written: KeyspaceRequest = keyspace?.request,
+                !request.caller.mayStillRead(written)
+            else { return .keyspace(answer) }
+            // A refusal would say that nothing was stored.
+            return .failed(.unknown("the permission to read the answer has ended; the request may have been applied"))
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 // The unanswered requests of one event loop: their number, their deadlines, and the metrics and spans of their answers.
 import Base
 import Cluster
+import KeyValue
 import NIOCore
 import Synchronization
 import Tracing
@@ -22,6 +23,13 @@ struct OpenRequest {
         }
     }
 
+    /// A request about keys with revisions. It is a class so that plain requests stay small.
+    final class Keyspace {
+        let request: KeyspaceRequest
+
+        init(_ request: KeyspaceRequest) { self.request = request }
+    }
+
     let request: KeyRequest
     let isWrite: Bool
     let spans: Spans?
@@ -29,6 +37,8 @@ struct OpenRequest {
     var deadline: UInt64
     /// The caller's permission is checked once more after the value is read.
     var isCheckedAgain = false
+    /// Set for every such read, and for a write whose answer is checked or audited.
+    var keyspace: Keyspace?
 }
 
 /// Requests that wait for the same event. Each is taken out once: by that event, or by its deadline.
@@ -108,6 +118,7 @@ final class OpenRequests {
         var (answer, outcome) = (answer, RequestOutcome.ok)
         switch answer {
         case .number, .value: break
+        case .keyspace(let answer): if case .refused = answer.outcome { outcome = .rejected }
         case .failed(let error, _):
             outcome = request.operation?.outcome(of: error) ?? RequestOutcome(error)
             answer = .failed(error, id: request.operation?.nameFailure(outcome, why: "\(error)", given: request.id))
@@ -116,6 +127,7 @@ final class OpenRequests {
             let id = request.operation?.nameFailure(outcome, why: refusal.sentence, given: request.id)
             answer = .refused(refusal, id: id)
         }
+        if open.isWrite, let change: KeyspaceRequest = open.keyspace?.request { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
         if answered != nil, answered?.last !== request.client { answered?.append(request.client) }
         if request.caller.isChecked, request.operation != nil, outcome == .ok { request.caller.count(bytes: sent) }
@@ -182,7 +194,7 @@ final class OpenRequests {
 extension OpenRequests {
     /// Carries the engine's answers to the event loop. Those that arrive before the loop runs share one wake-up.
     ///
-    /// It holds at most one entry for each open request.
+    /// It holds at most one entry for each open request and each watch.
     final class Mailbox: Sendable {
         private let open: NIOLoopBound<OpenRequests>
         private let waiting = Mutex<[@Sendable () -> Void]>([])

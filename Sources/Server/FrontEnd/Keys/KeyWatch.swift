@@ -1,0 +1,159 @@
+// A watch as a front end holds it. Each batch passes the caller's rates and permissions before it leaves, and so does
+// each progress notice: a watch must never outlive its caller's right to read the whole range.
+import AccessControl
+import Cluster
+package import KeyValue
+package import NIOCore
+import Synchronization
+
+/// One open watch of one event loop. It is closed when it is released.
+package final class KeyWatch: Sendable {
+    /// Nil once the watch is closed. A failure is a `WatchEnd` or an ``AccessRefusal``, and closes the watch.
+    package typealias Next = Result<WatchBatch?, any Error>
+
+    /// How long a batch waits before it asks again whether the rates have room.
+    private static let pacingPause: TimeAmount = .milliseconds(20)
+
+    private let watcher: Watcher
+    private let range: KeyRange
+    private let caller: Caller
+    private let needsConfirmation: Bool
+    private let loop: any EventLoop
+    private let mailbox: OpenRequests.Mailbox
+    private let isClosed: Atomic<Bool> = Atomic(false)
+    /// Whether events were given out since the timer last ran.
+    private let wasActive: Atomic<Bool> = Atomic(false)
+    private let timer: Mutex<RepeatedTask?> = Mutex(nil)
+
+    fileprivate init(
+        _ watcher: Watcher, of range: KeyRange, _ consistency: ReadConsistency, caller: Caller,
+        progressEvery period: TimeAmount?, loop: any EventLoop, mailbox: OpenRequests.Mailbox
+    ) {
+        self.watcher = watcher
+        self.range = range
+        self.caller = caller
+        self.loop = loop
+        self.mailbox = mailbox
+        needsConfirmation = caller.needsConfirmation(for: consistency)
+        guard let period else { return }
+        let task: RepeatedTask = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { [weak self] _ in
+            if let self, !wasActive.exchange(false, ordering: .relaxed) { requestProgress() }
+        }
+        timer.withLock { $0 = task }
+    }
+
+    deinit { close() }
+
+    /// The store's revision when the watch was opened.
+    package var revision: UInt64 { watcher.revision }
+
+    /// Asks for a batch without events. It follows all events that this node has applied so far. Any thread.
+    package func requestProgress() { watcher.requestProgress() }
+
+    /// Ends the watch. Any thread.
+    package func close() {
+        isClosed.store(true, ordering: .relaxed)
+        timer.withLock { $0.take() }?.cancel()
+        watcher.close()
+    }
+
+    /// Waits for the next batch, once at a time. Call it on the watch's event loop, where `completion` runs too.
+    package func next(_ completion: @escaping (Next) -> Void) {
+        watcher.next(
+            mailbox.callback { [self] (result: Result<WatchBatch, WatchEnd>) in
+                switch result {
+                case .success(let batch): pace(batch, since: nil, completion)
+                case .failure(.closed): completion(.success(nil))
+                case .failure(let end): fail(end, completion)
+                }
+            })
+    }
+
+    /// Waits for the next batch; nil once the watch is closed. Cancelling the task closes it.
+    /// - Throws: `WatchEnd` or ``AccessRefusal``.
+    package func next() async throws -> WatchBatch? {
+        try await withTaskCancellationHandler {
+            try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<WatchBatch?, any Error>) in
+                loop.execute { self.next { continuation.resume(with: $0) } }
+            }
+        } onCancel: {
+            close()
+        }
+    }
+
+    /// Waits until the rates have room for the batch.
+    private func pace(_ batch: WatchBatch, since begun: UInt64?, _ completion: @escaping (Next) -> Void) {
+        let limits: RequestLimits = caller.authenticator.limits
+        guard limits.countsBytes, !batch.events.isEmpty, !isClosed.load(ordering: .relaxed),
+            let refusal: AccessRefusal = limits.admit(
+                requests: 0, bytes: batch.byteCount, host: caller.origin.host, user: caller.user)
+        else { return confirm(batch, completion) }
+        let now: UInt64 = caller.authenticator.clock.now()
+        guard now - (begun ?? now) < RateTable.debtNanosecondsMax else { return fail(refusal, completion) }
+        loop.assumeIsolated().scheduleTask(in: Self.pacingPause) { self.pace(batch, since: begun ?? now, completion) }
+    }
+
+    private func confirm(_ batch: WatchBatch, _ completion: @escaping (Next) -> Void) {
+        guard needsConfirmation, !caller.isConfirmed else { return release(batch, completion) }
+        caller.whenConfirmed(
+            mailbox.callback { [self] (refusal: AccessRefusal?) in
+                if let refusal { fail(refusal, completion) } else { release(batch, completion) }
+            })
+    }
+
+    private func release(_ batch: WatchBatch, _ completion: (Next) -> Void) {
+        guard !isClosed.load(ordering: .relaxed) else { return completion(.success(nil)) }
+        do throws(AccessRefusal) {
+            try caller.require(.read, keys: range)
+        } catch {
+            return fail(error, completion)
+        }
+        if !batch.events.isEmpty { wasActive.store(true, ordering: .relaxed) }
+        completion(.success(batch))
+    }
+
+    private func fail(_ error: any Error, _ completion: (Next) -> Void) {
+        close()
+        completion(.failure(error))
+    }
+}
+
+extension KeyRequests {
+    /// Opens a watch. The front end counts this request, in the metrics and against the rates.
+    /// - Parameters:
+    ///   - period: after each such period without events, the watch gives a progress notice.
+    ///   - completion: runs on the event loop, perhaps inside the call. It fails with a `WatchEnd` or an
+    ///     ``AccessRefusal``.
+    package func watch(
+        _ query: WatchQuery, consistency: ReadConsistency, caller: Caller, progressEvery period: TimeAmount?,
+        completion: @escaping (Result<KeyWatch, any Error>) -> Void
+    ) {
+        do throws(AccessRefusal) {
+            try caller.require(.read, keys: query.range)
+        } catch {
+            return completion(.failure(error))
+        }
+        typealias Opening = Result<Watcher, WatchEnd>
+        let opened = mailbox.callback { [loop, mailbox] (result: Result<Opening, RequestError>) in
+            completion(
+                Result {
+                    KeyWatch(
+                        try result.mapError { WatchEnd.failed($0) }.get().get(), of: query.range, consistency,
+                        caller: caller, progressEvery: period, loop: loop, mailbox: mailbox)
+                })
+        }
+        // A watcher that arrives after the deadline is released, which closes it.
+        guard let pending = PendingRequests.shared.begin(.read, answer: opened) else { return }
+        switch findStore() {
+        case .success(let store): store.watch(query, consistency: consistency) { pending.resolve(.success($0)) }
+        case .failure(let error): pending.resolve(.failure(error))
+        }
+    }
+}
+
+extension WatchBatch {
+    /// The size of the keys and values.
+    fileprivate var byteCount: Int {
+        events.reduce(0) { $0 + $1.record.key.count + $1.record.value.count + ($1.previous?.value.count ?? 0) }
+    }
+}
