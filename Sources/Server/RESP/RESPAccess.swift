@@ -1,6 +1,6 @@
 // Who a RESP connection belongs to, and which of its commands may run. Commands are screened in the order of arrival;
-// those for keys are checked by the request layer. A stranger can only sign in (AUTH, HELLO with AUTH) or QUIT. It
-// lives on its connection's event loop.
+// those for keys are checked by the request layer. A stranger can only sign in (AUTH, HELLO with AUTH), RESET or
+// QUIT. It lives on its connection's event loop.
 import AccessControl
 import FrontEndKit
 import NIOCore
@@ -24,6 +24,9 @@ struct RESPAccess {
         isIdentified = !authenticator.isActive
     }
 
+    /// Forgets who has signed in.
+    mutating func signOut() { self = RESPAccess(authenticator) }
+
     private func origin(_ channel: any Channel) -> RequestOrigin {
         RequestOrigin(authenticator.connections.connection(of: channel), on: .resp)
     }
@@ -44,7 +47,7 @@ struct RESPAccess {
         }
         guard authenticator.isActive else { return request }
         switch request {
-        case .crossProtocol, .endTransaction: return request
+        case .crossProtocol, .reset: return request
         case .reply(let reply) where reply.endsConnection: return request
         default: break
         }
@@ -53,10 +56,14 @@ struct RESPAccess {
             try check(request, bytes: bytes)
             return request
         } catch {
-            // Let MULTI pass a temporary refusal, such as a rate limit. Otherwise the connection would not know that
-            // a transaction has begun, and would run the commands that follow one by one.
-            if case .multi = request, error.reason != .unauthenticated { return request }
-            return .reply(RESPReply(error))
+            // The connection must know where a transaction begins and ends, whatever the rates are. Otherwise it would
+            // run the commands of a transaction one by one, or without the comparisons of WATCH.
+            switch request {
+            case .transaction(.exec) where isIdentified, .transaction(.abort) where isIdentified:
+                return .transaction(.abort(reason: error.respText))
+            case .transaction where isIdentified || error.reason != .unauthenticated: return request
+            default: return .refusal(RESPReply(error))
+            }
         }
     }
 
@@ -69,9 +76,12 @@ struct RESPAccess {
     /// Has no default, so that a new kind of request needs a decision here.
     private func check(_ request: RESPRequest, bytes: Int) throws(AccessRefusal) {
         switch request {
-        case .get, .set, .change: return
+        case .get, .set, .setExpiring, .change: return
+        // The request layer counts those that reach the store.
+        case .plan(let plan) where plan.needsStore: return
+        case .scan, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()
         case .info: try caller.require(.read, .cluster)
-        case .reply, .hello, .client, .multi, .endTransaction, .crossProtocol, .signIn:
+        case .plan, .reply, .refusal, .hello, .client, .transaction, .reset, .crossProtocol, .signIn:
             try caller.requireAuthenticated()
         }
         try caller.admit(bytes: bytes)
@@ -122,12 +132,16 @@ struct RESPAccess {
 }
 
 extension RESPReply {
+    init(_ refusal: AccessRefusal) { self = .error(refusal.respText) }
+}
+
+extension AccessRefusal {
     /// A refusal with the code words of Redis, which client libraries know.
-    init(_ refusal: AccessRefusal) {
-        switch refusal.reason {
-        case .unauthenticated: self = .error("NOAUTH Authentication required.")
-        case .denied: self = .error("NOPERM \(refusal.sentence)")
-        case .limited, .unavailable: self = .error("TRYAGAIN \(refusal.sentence)")
+    fileprivate var respText: String {
+        switch reason {
+        case .unauthenticated: "NOAUTH Authentication required."
+        case .denied: "NOPERM \(sentence)"
+        case .limited, .unavailable: "TRYAGAIN \(sentence)"
         }
     }
 }

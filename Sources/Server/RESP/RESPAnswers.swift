@@ -1,5 +1,6 @@
 // The answers of one RESP connection, which leave in the order of the requests whatever the order of their arrival.
 import FrontEndKit
+import KeyValue
 import NIOCore
 
 /// Orders and encodes answers.
@@ -11,6 +12,20 @@ struct RESPAnswers {
         var bytes = 0
         /// Answered with the number that the write gave, not with +OK.
         var isNumber = false
+        var plan: PlanInFlight?
+    }
+
+    /// What is needed of a plan while the store works on it.
+    private final class PlanInFlight {
+        let reply: (RESPPlan.Outcome) -> RESPReply
+        let isBarrier: Bool
+        let isWriteWithValues: Bool
+
+        init(_ plan: RESPPlan, isWriteWithValues: Bool) {
+            reply = plan.reply
+            isBarrier = plan.isBarrier
+            self.isWriteWithValues = isWriteWithValues
+        }
     }
 
     /// The protocol's version. Change it only while ``count`` is 0.
@@ -24,6 +39,10 @@ struct RESPAnswers {
     /// Requests that are with the store, and their size.
     private(set) var inFlight = 0
     private var bytesInFlight = 0
+    /// Those of them that write and return values.
+    private(set) var writesWithValues: Int = 0
+    /// A barrier is in flight; no further request may start.
+    private var isBlocked: Bool = false
     /// An answer that ends the connection is known; no further request may start.
     private(set) var hasLast = false
     /// That answer is encoded.
@@ -33,8 +52,9 @@ struct RESPAnswers {
     var count: Int { slots.count }
 
     var allowsRequest: Bool {
-        !hasLast && slots.count < RESPLimits.pipelinedRequestsMax && bytesInFlight < RESPLimits.pipelinedBytesMax
-            && heldBytes < RESPLimits.heldReplyBytesMax && output.readableBytes < RESPLimits.outputBytesMax
+        !hasLast && !isBlocked && slots.count < RESPLimits.pipelinedRequestsMax
+            && bytesInFlight < RESPLimits.pipelinedBytesMax && heldBytes < RESPLimits.heldReplyBytesMax
+            && output.readableBytes < RESPLimits.outputBytesMax
     }
 
     /// The oldest request must not wait for the answers that wait for it.
@@ -50,10 +70,20 @@ struct RESPAnswers {
         return oldest + UInt64(slots.count - 1)
     }
 
+    /// Reserves the place of a plan's answer, and returns its tag.
+    mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool) -> UInt64 {
+        let tag: UInt64 = expect(bytes: bytes)
+        slots[offset: slots.count - 1].plan = PlanInFlight(plan, isWriteWithValues: isWriteWithValues)
+        isBlocked = plan.isBarrier
+        if isWriteWithValues { writesWithValues += 1 }
+        return tag
+    }
+
     /// Adds an answer that needs no store.
     mutating func append(_ reply: RESPReply) { put(reply, at: Int(expect(bytes: 0) - oldest)) }
 
-    mutating func accept(_ answer: KeyAnswer, to tag: UInt64) {
+    /// Returns the bytes to count as sent.
+    mutating func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         let place = Int(tag - oldest)
         switch answer {
         case .value(let value?) where place == 0 && !isOver:
@@ -68,12 +98,22 @@ struct RESPAnswers {
             put(slots[offset: place].isNumber ? .integer(Int(truncatingIfNeeded: number)) : .ok, at: place)
         case .failed(let error, let id): put(RESPReply(failure: error, request: id), at: place)
         case .refused(let refusal, _): put(RESPReply(refusal), at: place)
+        case .keyspace(let answer):
+            // Without a plan, this is a write with a time to live and no condition.
+            let reply: RESPReply = RESPReply(answer, by: slots[offset: place].plan?.reply ?? { _ in .ok })
+            put(reply, at: place)
+            return reply.valueBytes
         }
+        return if case .value(let value?) = answer { value.count } else { 0 }
     }
 
     private mutating func put(_ reply: RESPReply, at place: Int) {
         inFlight -= 1
         bytesInFlight -= slots[offset: place].bytes
+        if let plan = slots[offset: place].plan.take() {
+            if plan.isBarrier { isBlocked = false }
+            if plan.isWriteWithValues { writesWithValues -= 1 }
+        }
         hasLast = hasLast || reply.endsConnection
         if place == 0, !isOver {
             encode(reply)

@@ -12,10 +12,10 @@ enum RESPClientRequest {
 }
 
 /// The client of one connection.
-struct RESPClient {
+final class RESPClient {
     /// Unique within the listener, counted from 1.
     let id: UInt64
-    var name: [UInt8] = []
+    private var name: [UInt8] = []
     private var libraryName: [UInt8] = []
     private var libraryVersion: [UInt8] = []
 
@@ -23,8 +23,16 @@ struct RESPClient {
         self.id = id
     }
 
-    /// Carries out a request.
-    mutating func answer(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPReply {
+    func rename(to name: [UInt8]) { self.name = name }
+
+    /// Carries out the request when the plan is answered: at once, or as a part of EXEC.
+    func plan(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPPlan {
+        var plan: RESPPlan = RESPPlan(steps: []) { _ in self.answer(request, version: version, channel: channel) }
+        plan.isBarrier = true
+        return plan
+    }
+
+    private func answer(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPReply {
         switch request {
         case .id: return .integer(Int(truncatingIfNeeded: id))
         case .getName: return name.isEmpty ? .null : .bulk(name)
@@ -42,7 +50,7 @@ struct RESPClient {
                 "name=\(text(name))", "db=0", "resp=\(version)", "lib-name=\(text(libraryName))",
                 "lib-ver=\(text(libraryVersion))",
             ]
-            return .bulk(Array((fields.joined(separator: " ") + "\n").utf8))
+            return .verbatim(Array((fields.joined(separator: " ") + "\n").utf8))
         }
         return .ok
     }

@@ -2,7 +2,7 @@
 //
 //   HELLO [2|3 [AUTH user password] [SETNAME name]]
 //   AUTH user password | AUTH token
-//   CLIENT ID | INFO | GETNAME | SETNAME name | SETINFO LIB-NAME|LIB-VER value | NO-EVICT on|off | NO-TOUCH on|off
+//   CLIENT subcommand …
 //
 // This file only parses credentials; `RESPAccess` checks them. No reply may repeat them.
 import FrontEndKit
@@ -16,11 +16,46 @@ struct RESPHello {
     var name: [UInt8]?
 }
 
+extension RESPCommand {
+    static let connectionRows: [RESPCommand] = [
+        RESPCommand("ping", -1, "fast", .noKey, "Answers PONG, or its argument.") { .ping($0) },
+        RESPCommand("echo", 2, "fast", .noKey, "Answers its argument.") { .reply(.bulk($0.argument(1))) },
+        RESPCommand("auth", -2, "fast no_auth no_multi", .noKey, "Signs in.") { .authentication($0) },
+        RESPCommand("hello", -1, "fast no_auth no_multi", .noKey, "Chooses the protocol's version.") { .greeting($0) },
+        RESPCommand("select", 2, "fast", .noKey, "Accepts the only database, number 0.") {
+            databaseError($0, at: 1) ?? .reply(.ok)
+        },
+        RESPCommand("readonly", 1, "fast", .noKey, "Does nothing; every node serves reads.") { _ in .reply(.ok) },
+        RESPCommand("readwrite", 1, "fast", .noKey, "Does nothing; every node takes writes.") { _ in .reply(.ok) },
+        RESPCommand("reset", 1, "fast no_auth", .noKey, "Makes the connection like a new one.") { _ in .reset },
+        RESPCommand("quit", -1, "fast no_auth", .noKey, "Closes the connection.") { _ in .reply(.goodbye) },
+        RESPCommand("client", "Names and describes the connection.", subcommands: clientRows),
+    ]
+
+    private static let clientRows: [RESPCommand] = [
+        RESPCommand("client|id", 2, "", .noKey, "Gives the connection's number.") { _ in .client(.id) },
+        RESPCommand("client|info", 2, "", .noKey, "Describes the connection.") { _ in .client(.info) },
+        RESPCommand("client|getname", 2, "", .noKey, "Gives the connection's name.") { _ in .client(.getName) },
+        RESPCommand("client|setname", 3, "", .noKey, "Names the connection.") { .named($0.argument(2)) },
+        RESPCommand("client|setinfo", 4, "", .noKey, "Names the client's library.") { .library($0) },
+        RESPCommand("client|capa", -3, "", .noKey, "Does nothing; no client is redirected.") { _ in .reply(.ok) },
+        RESPCommand("client|no-evict", 3, "", .noKey, "Does nothing; no client is evicted.") { .onOrOff($0) },
+        RESPCommand("client|no-touch", 3, "", .noKey, "Does nothing; no key is evicted.") { .onOrOff($0) },
+    ]
+}
+
 extension RESPRequest {
-    private static let badName = RESPRequest.reply(
-        .error("ERR Client names cannot contain spaces, newlines or special characters."))
-    private static let longName = RESPRequest.reply(
-        .error("ERR a client's name has at most \(RESPLimits.clientNameBytesMax) bytes"))
+    private static var badName: RESPRequest {
+        .reply(.error("ERR Client names cannot contain spaces, newlines or special characters."))
+    }
+    private static var longName: RESPRequest {
+        .reply(.error("ERR a client's name has at most \(RESPLimits.clientNameBytesMax) bytes"))
+    }
+
+    fileprivate static func ping(_ parser: RESPParser) -> RESPRequest {
+        let count = parser.argumentCount
+        return .reply(count == 1 ? .pong : count == 2 ? .bulk(parser.argument(1)) : .wrongArity("ping"))
+    }
 
     static func greeting(_ parser: RESPParser) -> RESPRequest {
         let count = parser.argumentCount
@@ -29,7 +64,7 @@ extension RESPRequest {
             return .reply(.error("ERR Protocol version is not an integer or out of range"))
         }
         guard version == 2 || version == 3 else {
-            return .reply(.error("NOPROTO unsupported protocol version: this server speaks 2 and 3"))
+            return .reply(.error("NOPROTO unsupported protocol version"))
         }
         var hello = RESPHello(version: Int(version))
         var credentials: Credentials?
@@ -70,35 +105,12 @@ extension RESPRequest {
         parser.withArgument(index) { Array($0.prefix(Credentials.fieldBytesMax)) }
     }
 
-    static func clientSetting(_ parser: RESPParser) -> RESPRequest {
-        let count = parser.argumentCount
-        func taking(_ arguments: Int, _ name: String, _ request: @autoclosure () -> RESPRequest) -> RESPRequest {
-            count == arguments + 2 ? request() : wrongArity("client|" + name)
-        }
-        switch parser.withArgument(1, CommandName.pack) {
-        case CommandName.id: return taking(0, "id", .client(.id))
-        case CommandName.info: return taking(0, "info", .client(.info))
-        case CommandName.getName: return taking(0, "getname", .client(.getName))
-        case CommandName.setName: return taking(1, "setname", named(parser.argument(2)))
-        case CommandName.setInfo: return taking(2, "setinfo", library(parser))
-        case CommandName.noEvict: return taking(1, "no-evict", onOrOff(parser))
-        case CommandName.noTouch: return taking(1, "no-touch", onOrOff(parser))
-        default:
-            let name = parser.withArgument(1) { String(decoding: $0.prefix(64), as: UTF8.self) }
-            return .reply(
-                .error(
-                    "ERR unknown subcommand '\(name)'. CLIENT knows ID, INFO, GETNAME, SETNAME, SETINFO, "
-                        + "NO-EVICT and NO-TOUCH"
-                ))
-        }
-    }
-
-    private static func named(_ name: [UInt8]) -> RESPRequest {
+    fileprivate static func named(_ name: [UInt8]) -> RESPRequest {
         guard RESPClient.isName(name) else { return badName }
         return name.count <= RESPLimits.clientNameBytesMax ? .client(.setName(name)) : longName
     }
 
-    private static func library(_ parser: RESPParser) -> RESPRequest {
+    fileprivate static func library(_ parser: RESPParser) -> RESPRequest {
         let value = parser.argument(3)
         let option = parser.withArgument(2) { String(decoding: $0.prefix(64), as: UTF8.self) }
         guard ["lib-name", "lib-ver"].contains(option.lowercased()) else {
@@ -112,7 +124,7 @@ extension RESPRequest {
     }
 
     /// Accepts both values: Strata neither evicts keys nor tracks their last access.
-    private static func onOrOff(_ parser: RESPParser) -> RESPRequest {
+    fileprivate static func onOrOff(_ parser: RESPParser) -> RESPRequest {
         let value = parser.withArgument(2, CommandName.pack)
         return .reply(value == CommandName.on || value == CommandName.off ? .ok : .error("ERR syntax error"))
     }

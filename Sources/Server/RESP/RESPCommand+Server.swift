@@ -1,73 +1,152 @@
-// The commands that ask about the server: `COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]` and
-// `CONFIG GET pattern [pattern ...]`. Client libraries and benchmarking tools ask before they start; settings are given
-// on the command line and can't be changed here.
-import NIOCore
+// The commands that ask about the server: INFO, TIME, COMMAND and CONFIG GET. Client libraries and benchmarking tools
+// ask before they start; settings are given on the command line and can't be changed here.
+import KeyValue
 
 extension RESPCommand {
-    fileprivate static let listed: [RESPCommand] = all.filter { $0.flags != nil }
+    static let serverRows: [RESPCommand] = [
+        RESPCommand("info", -1, "", .noKey, "Describes this node.") { parser in
+            withNames(parser, from: 1, "INFO") { .info(sections: $0) }
+        },
+        RESPCommand("time", 1, "fast", .noKey, "Gives this node's Unix time.") { _ in .plan(clock()) },
+        RESPCommand(
+            "command", "Describes all commands.", alone: { _ in .reply(.array(listed.map(\.information))) },
+            subcommands: commandRows),
+        RESPCommand("config", "Reads settings.", subcommands: configurationRows),
+    ]
 
-    /// The command as `COMMAND INFO` describes it.
-    fileprivate var reply: RESPReply {
-        .array([
-            .bulk(Array(name.utf8)), .integer(arity), .array((flags ?? []).map { .status($0) }), .integer(keys.0),
-            .integer(keys.1), .integer(keys.2), .array([]), .array([]), .array([]), .array([]),
-        ])
+    private static func clock() -> RESPPlan {
+        RESPPlan(steps: []) { _ in
+            let now: Int64 = RESPTimeUnit.unixMicrosecondsNow
+            return .array([RESPReply(text: "\(now / 1_000_000)"), RESPReply(text: "\(now % 1_000_000)")])
+        }
     }
-}
 
-extension RESPRequest {
-    static func commandTable(_ parser: RESPParser) -> RESPRequest {
-        let count = parser.argumentCount
-        guard count >= 2 else { return .reply(.array([])) }
-        func names() -> [String] {
-            (2..<count).map { index in
-                parser.withArgument(index) { String(decoding: $0.prefix(64), as: UTF8.self).lowercased() }
-            }
-        }
-        switch parser.withArgument(1, CommandName.pack) {
-        case CommandName.count:
-            return count == 2 ? .reply(.integer(RESPCommand.listed.count)) : wrongArity("command|count")
-        case CommandName.list:
-            guard count == 2 else { return .reply(.error("ERR syntax error: COMMAND LIST takes no filter here")) }
-            return .reply(.array(RESPCommand.listed.map { .bulk(Array($0.name.utf8)) }))
-        case CommandName.info:
-            guard count - 2 <= RESPLimits.namesMax else { return tooManyNames("COMMAND INFO") }
-            let asked = count == 2 ? RESPCommand.listed.map(\.name) : names()
-            return .reply(
-                .array(
-                    asked.map { name in
-                        RESPCommand.listed.first { $0.name == name }?.reply ?? .nullArray
-                    }))
-        // The descriptions are in the documents only.
-        case CommandName.docs: return .reply(.map([]))
-        default:
-            let name = parser.withArgument(1) { String(decoding: $0.prefix(64), as: UTF8.self) }
-            return .reply(.error("ERR unknown subcommand '\(name)'. COMMAND knows COUNT, LIST, INFO and DOCS"))
-        }
+    /// Gives `body` the arguments from `start` on, in lower case.
+    private static func withNames(
+        _ parser: RESPParser, from start: Int, _ command: String, _ body: ([String]) -> RESPRequest
+    ) -> RESPRequest {
+        guard parser.argumentCount - start <= RESPLimits.namesMax else { return tooManyNames(command) }
+        return body((start..<parser.argumentCount).map { parser.text($0).lowercased() })
     }
 
     private static func tooManyNames(_ command: String) -> RESPRequest {
         .reply(.error("ERR \(command) takes at most \(RESPLimits.namesMax) names at a time"))
     }
 
-    private static let settings = [
-        ("appendonly", "yes"), ("databases", "1"), ("maxmemory", "0"), ("save", ""),
+    private static var longPattern: RESPRequest {
+        .reply(.error("ERR a pattern has at most \(RESPLimits.patternBytesMax) bytes"))
+    }
+
+    // MARK: COMMAND
+
+    private static let commandRows: [RESPCommand] = [
+        RESPCommand("command|count", 2, "", .noKey, "Counts the commands.") { _ in .reply(.integer(listed.count)) },
+        RESPCommand("command|list", -2, "", .noKey, "Lists the names of the commands.", read: list),
+        RESPCommand("command|info", -2, "", .noKey, "Gives the arity, flags and key positions of commands.") { parser in
+            withNames(parser, from: 2, "COMMAND INFO") { names in
+                let entries: [Entry?] = names.isEmpty ? listed : names.map(entry)
+                return .reply(.array(entries.map { $0?.information ?? .null }))
+            }
+        },
+        RESPCommand("command|docs", -2, "", .noKey, "Gives the summaries of commands.") { parser in
+            withNames(parser, from: 2, "COMMAND DOCS") { names in
+                let entries: [Entry] = names.isEmpty ? listed : names.compactMap(entry)
+                return .reply(.map(entries.map(\.documentation)))
+            }
+        },
+        RESPCommand("command|getkeys", -3, "", .noKey, "Picks the keys out of a command.") {
+            keyArguments(of: $0.droppingArguments(2))
+        },
     ]
 
-    static func configuration(_ parser: RESPParser) -> RESPRequest {
-        let count = parser.argumentCount
-        guard parser.withArgument(1, CommandName.pack) == CommandName.get else {
-            return .reply(.error("ERR CONFIG knows GET only; settings are given on the server's command line"))
+    /// A row as COMMAND shows it.
+    private struct Entry: Sendable {
+        let row: RESPCommand
+        let group: Group
+
+        var children: [Entry] { row.subcommands.map { Entry(row: $0, group: group) } }
+
+        var categories: [String] {
+            let access: String? = row.flags.contains("write") ? "write" : row.flags.contains("readonly") ? "read" : nil
+            return [access, group.category, row.flags.contains("fast") ? "fast" : "slow"].compactMap { $0 }
         }
-        guard count >= 3 else { return wrongArity("config|get") }
-        guard count - 2 <= RESPLimits.namesMax else { return tooManyNames("CONFIG GET") }
-        let patterns = (2..<count).map { parser.argument($0) }
-        guard patterns.allSatisfy({ $0.count <= RESPLimits.patternBytesMax }) else {
-            return .reply(.error("ERR a pattern has at most \(RESPLimits.patternBytesMax) bytes"))
+
+        /// The tips and key specifications are empty; the three positions describe the keys of every command.
+        var information: RESPReply {
+            .array([
+                RESPReply(text: row.name), .integer(row.arity), .set(row.flags.map { .status($0) }),
+                .integer(row.keys.first), .integer(row.keys.last), .integer(row.keys.step),
+                .set(categories.map { .status("@" + $0) }), .set([]), .set([]), .set(children.map(\.information)),
+            ])
         }
-        let globs = patterns.map { RESPGlob($0) }
+
+        var documentation: (String, RESPReply) {
+            var fields: [(String, RESPReply)] = [
+                ("summary", RESPReply(text: row.summary)), ("group", RESPReply(text: group.name)),
+            ]
+            if !row.subcommands.isEmpty { fields.append(("subcommands", .map(children.map(\.documentation)))) }
+            return (row.name, .map(fields))
+        }
+    }
+
+    private static let listed: [Entry] = groups.flatMap { group in group.rows.map { Entry(row: $0, group: group) } }
+    private static let listedWithSubcommands: [Entry] = listed.flatMap { [$0] + $0.children }
+
+    private static func entry(_ name: String) -> Entry? { listedWithSubcommands.first { $0.row.name == name } }
+
+    private static func list(_ parser: RESPParser) -> RESPRequest {
+        var entries: [Entry] = listedWithSubcommands
+        if parser.argumentCount > 2 {
+            guard parser.argumentCount == 5, parser.word(2) == CommandName.filterBy else { return .syntaxError }
+            switch parser.word(3) {
+            case CommandName.module: entries = []
+            case CommandName.category: entries.removeAll { !$0.categories.contains(parser.text(4).lowercased()) }
+            case CommandName.pattern:
+                guard parser.argument(4).count <= RESPLimits.patternBytesMax else { return longPattern }
+                let glob: RESPGlob = RESPGlob(anyCase: parser.argument(4))
+                entries.removeAll { !glob.matches($0.row.name.utf8) }
+            default: return .syntaxError
+            }
+        }
+        return .reply(.array(entries.map { RESPReply(text: $0.row.name) }))
+    }
+
+    private static func keyArguments(of parser: RESPParser) -> RESPRequest {
+        guard let row = entry(parser.text(0).lowercased())?.row else {
+            return .reply(.error("ERR Invalid command specified"))
+        }
+        guard row.keys.first > 0 else { return .reply(.error("ERR The command has no key arguments")) }
+        guard row.takes(argumentCount: parser.argumentCount) else {
+            return .reply(.error("ERR Invalid number of arguments specified for command"))
+        }
+        let last: Int = row.keys.last < 0 ? parser.argumentCount - 1 : row.keys.last
+        let keys: [RESPReply] = stride(from: row.keys.first, through: last, by: row.keys.step).map {
+            .bulk(parser.argument($0))
+        }
+        return .reply(.array(keys))
+    }
+
+    // MARK: CONFIG
+
+    private static let configurationRows: [RESPCommand] = [
+        RESPCommand("config|get", -3, "", .noKey, "Reads the settings that match patterns.", read: configuration),
+        RESPCommand("config|set", -4, "", .noKey, "Is refused; settings are given on the command line.") { _ in
+            .reply(.error("ERR CONFIG knows GET only; settings are given on the server's command line"))
+        },
+    ]
+
+    private static let settings: [(String, String)] = [
+        ("appendonly", "yes"), ("databases", "1"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"),
+        ("proto-max-bulk-len", "\(KeyValueLimits.valueBytesMax)"), ("save", ""), ("timeout", "0"),
+    ]
+
+    private static func configuration(_ parser: RESPParser) -> RESPRequest {
+        guard parser.argumentCount - 2 <= RESPLimits.namesMax else { return tooManyNames("CONFIG GET") }
+        let patterns = parser.arguments(from: 2)
+        guard patterns.allSatisfy({ $0.count <= RESPLimits.patternBytesMax }) else { return longPattern }
+        let globs = patterns.map { RESPGlob(anyCase: $0) }
         // A name that matches several patterns is returned once.
         let found = settings.filter { setting in globs.contains { $0.matches(setting.0.utf8) } }
-        return .reply(.map(found.map { ($0.0, .bulk(Array($0.1.utf8))) }))
+        return .reply(.map(found.map { ($0.0, RESPReply(text: $0.1)) }))
     }
 }

@@ -1,138 +1,86 @@
-// Turns a parsed command into a request for the store, or into an immediate reply. It knows the commands' syntax, but
-// nothing of sockets or the store. A malformed command becomes an error reply.
-import Cluster
-import FrontEndKit
-import KeyValue
+// The table of commands. Its rows are in the files `RESPCommand+Topic.swift`, beside the functions that read their
+// arguments. Arguments are checked in Valkey's order and refused in its words, because client libraries match on them.
 
-/// What a command asks for.
-enum RESPRequest {
-    /// `GET key`. The key stays in the parser's buffer.
-    case get
-    /// `SET key value`. Both stay in the parser's buffer.
-    case set
-    /// SET and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
-    /// answers the number of keys that existed.
-    case change(KeyOperation)
-    /// Needs no store.
-    case reply(RESPReply)
-    /// HELLO: the protocol version from here on, and the client's name.
-    case hello(RESPHello)
-    /// AUTH, or HELLO with AUTH, which takes effect only if the credentials are right.
-    case signIn(Credentials, RESPHello?)
-    /// CLIENT: about the connection itself.
-    case client(RESPClientRequest)
-    case info
-    /// MULTI, which is refused with all that follows up to ``endTransaction(_:)``, except QUIT.
-    case multi
-    case endTransaction(RESPReply)
-    /// A line of an HTTP request, as a browser would send it. The connection is closed without an answer.
-    case crossProtocol
-}
+/// One command: how `COMMAND` describes it, and how it is read. A new command is a new row of ``all``.
+final class RESPCommand: Sendable {
+    typealias Reader = @Sendable (RESPParser) -> RESPRequest
 
-/// A short word as one number, letters in lower case, so that it is found by comparing integers.
-enum CommandName {
-    static let get = pack("get")
-    static let set = pack("set")
-    static let delete = pack("delete")
-    static let del = pack("del")
-    static let incr = pack("incr")
-    static let incrBy = pack("incrby")
-    static let decr = pack("decr")
-    static let decrBy = pack("decrby")
-    static let open = pack("open")
-    static let close = pack("close")
-    static let sequence = pack("seq")
-    static let acknowledged = pack("ack")
-    static let quit = pack("quit")
-    static let info = pack("info")
-    static let exec = pack("exec")
-    static let discard = pack("discard")
-    static let auth = pack("auth")
-    static let id = pack("id")
-    static let getName = pack("getname")
-    static let setName = pack("setname")
-    static let setInfo = pack("setinfo")
-    static let noEvict = pack("no-evict")
-    static let noTouch = pack("no-touch")
-    static let on = pack("on")
-    static let off = pack("off")
-    static let count = pack("count")
-    static let list = pack("list")
-    static let docs = pack("docs")
+    /// The positions of the keys among the arguments. A `last` of -1 is the last argument.
+    struct KeyPositions: Sendable {
+        let first, last, step: Int
 
-    static var bytesMax: Int { 8 }
-
-    static func lowercased(_ byte: UInt8) -> UInt8 {
-        byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
+        static let noKey: KeyPositions = KeyPositions(first: 0, last: 0, step: 0)
+        static let one: KeyPositions = KeyPositions(first: 1, last: 1, step: 1)
+        static let two: KeyPositions = KeyPositions(first: 1, last: 2, step: 1)
+        static let all: KeyPositions = KeyPositions(first: 1, last: -1, step: 1)
+        static let pairs: KeyPositions = KeyPositions(first: 1, last: -1, step: 2)
     }
 
-    /// Up to 8 bytes as a number; 0 for a longer word or one that starts with a zero byte, which no command has.
-    static func pack(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
-        guard bytes.count <= bytesMax, bytes.first != 0 else { return 0 }
-        var packed: UInt64 = 0
-        for byte in bytes { packed = packed << 8 | UInt64(lowercased(byte)) }
-        return packed
+    /// Rows under the name that Redis's documents give them.
+    struct Group: Sendable {
+        let name: String
+        /// The access category of all rows, if they have one.
+        let category: String?
+        let rows: [RESPCommand]
     }
 
-    private static func pack(_ name: StaticString) -> UInt64 {
-        pack(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))
-    }
-}
-
-/// One command: how `COMMAND INFO` describes it, and how it is read. A new command is a new row of ``all``.
-struct RESPCommand: Sendable {
+    /// A subcommand's name is like `client|id`.
     let name: String
     /// The number of arguments, including the name; -N means at least N.
     let arity: Int
-    /// Nil for a name that is only recognised to be refused; `COMMAND` does not list it.
-    let flags: [String]?
-    /// The positions of the keys: first, last, step.
-    let keys: (Int, Int, Int)
+    let flags: [String]
+    let keys: KeyPositions
+    let summary: String
+    let subcommands: [RESPCommand]
     /// Gets a command with the right number of arguments.
-    fileprivate let read: @Sendable (RESPParser) -> RESPRequest
+    private let read: Reader
 
-    private init(
-        _ name: String, _ arity: Int, _ flags: [String]? = ["fast"], keys: (Int, Int, Int) = (0, 0, 0),
-        _ read: @escaping @Sendable (RESPParser) -> RESPRequest
+    /// - Parameter flags: separated by spaces.
+    init(
+        _ name: String, _ arity: Int, _ flags: String, _ keys: KeyPositions, _ summary: String,
+        subcommands: [RESPCommand] = [], read: @escaping Reader
     ) {
-        (self.name, self.arity, self.flags, self.keys, self.read) = (name, arity, flags, keys, read)
+        self.name = name
+        self.arity = arity
+        self.flags = flags.split(separator: " ").map { String($0) }
+        self.keys = keys
+        self.summary = summary
+        self.subcommands = subcommands
+        self.read = read
     }
 
-    /// In the order of the names.
-    static let all: [RESPCommand] = {
-        let (one, counting) = ((1, 1, 1), ["write", "denyoom", "fast"])
-        let write: @Sendable (RESPParser) -> RESPRequest = { .write($0, from: 0, session: nil) }
-        return [
-            RESPCommand("auth", -2) { .authentication($0) },
-            RESPCommand("client", -2) { .clientSetting($0) },
-            RESPCommand("command", -1) { .commandTable($0) },
-            RESPCommand("config", -2) { .configuration($0) },
-            RESPCommand("decr", 2, counting, keys: one, write),
-            RESPCommand("decrby", 3, counting, keys: one, write),
-            RESPCommand("del", -2, ["write"], keys: (1, -1, 1), write),
-            RESPCommand("delete", 2, ["write"], keys: one, write),
-            RESPCommand("echo", 2) { .reply(.bulk($0.argument(1))) },
-            RESPCommand("get", 2, ["readonly", "fast"], keys: one) { _ in .get },
-            RESPCommand("hello", -1) { .greeting($0) },
-            RESPCommand("host:", -1, nil) { _ in .crossProtocol },
-            RESPCommand("incr", 2, counting, keys: one, write),
-            RESPCommand("incrby", 3, counting, keys: one, write),
-            RESPCommand("info", -1) { _ in .info },
-            RESPCommand("multi", -1, nil) { _ in .multi },
-            RESPCommand("ping", -1) { .ping($0) },
-            RESPCommand("post", -1, nil) { _ in .crossProtocol },
-            RESPCommand("quit", -1) { _ in .reply(.goodbye) },
-            RESPCommand("select", 2) { .select($0) },
-            RESPCommand("session", -2, ["write", "denyoom"]) { .session($0) },
-            RESPCommand("set", -3, ["write", "denyoom"], keys: one) { $0.argumentCount == 3 ? .set : write($0) },
-        ]
-    }()
+    /// A command whose first argument chooses a subcommand. HELP is added. `alone` reads it without arguments.
+    convenience init(_ name: String, _ summary: String, alone: Reader? = nil, subcommands: [RESPCommand]) {
+        let lines: [RESPReply] = subcommands.flatMap { (row: RESPCommand) -> [RESPReply] in
+            [
+                .status(row.name.split(separator: "|").joined(separator: " ").uppercased()),
+                .status("    " + row.summary),
+            ]
+        }
+        let help: RESPCommand = RESPCommand(name + "|help", 2, "", .noKey, "Lists the subcommands.") { _ in
+            .reply(.array(lines))
+        }
+        let read: Reader = alone ?? { @Sendable _ in .syntaxError }
+        self.init(name, alone == nil ? -2 : -1, "", .noKey, summary, subcommands: subcommands + [help], read: read)
+    }
+
+    static let groups: [Group] = [
+        Group(name: "string", category: "string", rows: stringRows),
+        Group(name: "generic", category: "keyspace", rows: keyRows + expiryRows),
+        Group(name: "transactions", category: "transaction", rows: transactionRows),
+        Group(name: "connection", category: "connection", rows: connectionRows),
+        Group(name: "server", category: nil, rows: serverRows + [sessionRow]),
+    ]
+
+    /// Names are searched in this order, so GET and SET come first. The last rows are no commands.
+    static let all: [RESPCommand] =
+        groups.flatMap(\.rows) + ["host:", "post"].map { RESPCommand($0, -1, "", .noKey, "") { _ in .crossProtocol } }
 
     /// 0 for a long name.
     private static let packedNames: [UInt64] = all.map { Array($0.name.utf8).withUnsafeBytes(CommandName.pack) }
 
     /// The row of a name, in any case of letters.
-    fileprivate static func row(of name: UnsafeRawBufferPointer) -> Int? {
+    static func row(of name: UnsafeRawBufferPointer) -> Int? {
         guard name.count > CommandName.bytesMax else {
             let packed = CommandName.pack(name)
             return packed == 0 ? nil : packedNames.firstIndex(of: packed)
@@ -140,46 +88,25 @@ struct RESPCommand: Sendable {
         let text = name.prefix(64).map { CommandName.lowercased($0) }
         return all.firstIndex { $0.name.utf8.elementsEqual(text) }
     }
-}
 
-extension RESPRequest {
-    /// Interprets the command that `parser` has just parsed.
-    init(_ parser: RESPParser) {
-        guard let row = parser.withArgument(0, RESPCommand.row) else {
-            let name = parser.withArgument(0) { String(decoding: $0.prefix(64), as: UTF8.self) }
-            self = .reply(.error("ERR unknown command '\(name)'"))
-            return
+    func takes(argumentCount count: Int) -> Bool { arity < 0 ? count >= -arity : count == arity }
+
+    /// Reads a command of this name.
+    func request(_ parser: RESPParser) -> RESPRequest {
+        let count: Int = parser.argumentCount
+        guard takes(argumentCount: count) else {
+            guard name == "exec" else { return .refusal(.wrongArity(name)) }
+            return .transaction(.abort(reason: "wrong number of arguments for 'exec' command"))
         }
-        let (arity, count) = (RESPCommand.all[row].arity, parser.argumentCount)
-        let fits = arity < 0 ? count >= -arity : count == arity
-        self = fits ? RESPCommand.all[row].read(parser) : Self.wrongArity(RESPCommand.all[row].name)
+        if keys.last < 0, (count - 1) / keys.step > RESPLimits.keysMax {
+            return .refusal(.error("ERR a command takes at most \(RESPLimits.keysMax) keys; send several"))
+        }
+        return subcommands.isEmpty || count == 1 ? read(parser) : subcommandRequest(parser)
     }
 
-    fileprivate static func ping(_ parser: RESPParser) -> RESPRequest {
-        let count = parser.argumentCount
-        return count == 1 ? .reply(.pong) : count == 2 ? .reply(.bulk(parser.argument(1))) : wrongArity("ping")
-    }
-
-    fileprivate static func select(_ parser: RESPParser) -> RESPRequest {
-        let isZero = parser.argument(1) == [UInt8(ascii: "0")]
-        return .reply(isZero ? .ok : .error("ERR DB index is out of range: there is one database, number 0"))
-    }
-
-    static func wrongArity(_ name: String) -> RESPRequest {
-        .reply(.error("ERR wrong number of arguments for '\(name)' command"))
-    }
-}
-
-extension RESPReply {
-    /// The answer to INFO, in Redis's sections.
-    static func information(_ status: NodeStatus) -> RESPReply {
-        let lines = [
-            "# Server", "server_name:strata", "node_id:\(status.nodeID)", "cluster_id:\(status.clusterID)",
-            "# Replication", "role:\(status.isLeader ? "master" : "slave")", "state:\(status.state)",
-            "term:\(status.term)", "commit_index:\(status.commitIndex)", "log_length:\(status.logLength)",
-            "leader:\(status.leader?.name ?? "")", "leader_address:\(status.leader?.address ?? "")",
-            "# Health", "healthy:\(status.isHealthy ? 1 : 0)", "problem:\(status.problem ?? "")",
-        ]
-        return .bulk(Array(lines.map { $0 + "\r\n" }.joined().utf8))
+    private func subcommandRequest(_ parser: RESPParser) -> RESPRequest {
+        let wanted: String = name + "|" + parser.text(1).lowercased()
+        if let row = subcommands.first(where: { $0.name == wanted }) { return row.request(parser) }
+        return .refusal(.error("ERR unknown subcommand '\(parser.text(1))'. Try \(name.uppercased()) HELP."))
     }
 }

@@ -30,7 +30,8 @@ final class RESPConnection: ChannelDuplexHandler {
     }
 
     private let requests: KeyRequests
-    private let status: any NodeStatusService
+    private let information: RESPInformation
+    private let cursors: RESPCursors
     private let operations: RESPOperations
 
     private var context: ChannelHandlerContext?
@@ -52,12 +53,10 @@ final class RESPConnection: ChannelDuplexHandler {
     private var isProceedWanted = false
 
     private var parser = RESPParser()
-    /// The `readCount` at which a refused MULTI arrived; nil outside a MULTI.
-    private var readOfMulti: UInt64?
-    private var readCount: UInt64 = 0
+    private let transaction: RESPTransaction = RESPTransaction()
     /// A request that must wait for those before it. Its command is still in the parser.
     private var held: RESPRequest?
-    private var client: RESPClient
+    private let client: RESPClient
     private var access: RESPAccess
 
     private var answers = RESPAnswers()
@@ -71,14 +70,15 @@ final class RESPConnection: ChannelDuplexHandler {
 
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
-        requests: KeyRequests, status: any NodeStatusService, id: UInt64, operations: RESPOperations,
-        authenticator: Authenticator
+        requests: KeyRequests, information: RESPInformation, cursors: RESPCursors, id: UInt64,
+        operations: RESPOperations, authenticator: Authenticator
     ) {
         access = RESPAccess(authenticator)
         self.operations = operations
         client = RESPClient(id: id)
         self.requests = requests
-        self.status = status
+        self.information = information
+        self.cursors = cursors
     }
 }
 
@@ -106,7 +106,6 @@ extension RESPConnection {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard stage == .open else { return }
-        readCount += 1
         parser.append(unwrapInboundIn(data))
     }
 
@@ -158,6 +157,7 @@ extension RESPConnection {
     private func dropRequests() {
         answers = RESPAnswers()
         held = nil
+        transaction.reset()
         if lacksRoom { requests.resume(self) }
     }
 
@@ -213,10 +213,7 @@ extension RESPConnection {
             if held == nil {
                 do {
                     guard try parser.parse() else { return true }
-                    let request =
-                        readOfMulti.map { RESPRequest(behindMulti: parser, cameWithIt: $0 == readCount) }
-                        ?? RESPRequest(parser)
-                    held = access.screen(request, bytes: parser.argumentBytes, on: context.channel)
+                    held = access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: context.channel)
                 } catch {
                     reply(.fatal("ERR Protocol error: \(error.sentence)"))
                     return false
@@ -232,17 +229,29 @@ extension RESPConnection {
 
     /// False when the request has to wait for those in flight.
     private func start(_ request: RESPRequest) -> Bool {
+        if transaction.isOpen, let answer = transaction.intercept(request, parser) {
+            reply(answer)
+            return true
+        }
         switch request {
-        case .reply(let answer):
+        case .reply(let answer), .refusal(let answer):
             reply(answer)
-        case .info:
-            reply(.information(status.status()))
-        case .multi:
-            readOfMulti = readCount
-            reply(.noTransactions)
-        case .endTransaction(let answer):
-            readOfMulti = nil
-            reply(answer)
+        case .plan(let plan): return run(plan)
+        case .scan(let scan): return runOrQueue(scan.plan(cursors))
+        case .info(let sections):
+            return runOrQueue(information.plan(sections: sections, port: context?.channel.localAddress?.port ?? 0))
+        case .transaction(let control):
+            let plan: RESPPlan = transaction.perform(control)
+            // The command itself must not be carried out a second time.
+            held = .plan(plan)
+            return run(plan)
+        case .reset:
+            guard answers.count == 0 else { return false }
+            transaction.reset()
+            access.signOut()
+            answers.version = 2
+            client.rename(to: [])
+            reply(.status("RESET"))
         case .crossProtocol:
             stage = .ending
             context?.close(promise: nil)
@@ -250,11 +259,11 @@ extension RESPConnection {
             // Answers of earlier requests are still to be written in the old version.
             guard answers.count == 0 else { return false }
             answers.version = wanted.version ?? answers.version
-            client.name = wanted.name ?? client.name
+            if let name = wanted.name { client.rename(to: name) }
             reply(.greeting(version: answers.version, id: client.id))
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
-            reply(client.answer(request, version: answers.version, channel: context?.channel))
+            return runOrQueue(client.plan(request, version: answers.version, channel: context?.channel))
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { requests.get($0, .linearizable, track(operations.keys.get, bytes: $0.count)) }
@@ -263,11 +272,42 @@ extension RESPConnection {
             parser.withKeyAndValue { key, value in
                 requests.put(key: key, value: value, track(operations.keys.put, bytes: key.count + value.count))
             }
+        case .setExpiring(let index, let milliseconds):
+            guard enter(.writing) else { return false }
+            parser.withKeyAndValue(at: index) { key, value in
+                let request: KeyRequest = track(operations.keys.put, bytes: key.count + value.count)
+                requests.put(key: key, value: value, milliseconds: milliseconds, request)
+            }
         case .change(let change):
             guard enter(.writing) else { return false }
             requests.submit(
                 change, track(operations.keys.of(change), bytes: change.byteCount, isNumber: change.isAnsweredByNumber))
         }
+        return true
+    }
+
+    private func runOrQueue(_ plan: RESPPlan) -> Bool {
+        guard transaction.isOpen else { return run(plan) }
+        reply(transaction.enqueue(plan, bytes: parser.argumentBytes))
+        return true
+    }
+
+    /// False when the plan has to wait for the requests in flight.
+    private func run(_ plan: RESPPlan) -> Bool {
+        guard plan.needsStore else {
+            reply(plan.reply(RESPPlan.Outcome()))
+            return true
+        }
+        let request: KeyspaceRequest = plan.request
+        let isWrite: Bool = request.canWrite
+        let isWriteWithValues: Bool = isWrite && plan.returnsValues
+        guard enter(isWrite ? .writing : .reading),
+            !isWriteWithValues || answers.writesWithValues < RESPLimits.writesWithValuesMax
+        else { return false }
+        let operation: KeyOperation = .keyspace(request, session: plan.session, consistency: .linearizable)
+        let bytes: Int = request.byteCount
+        let tag: UInt64 = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues)
+        requests.submit(operation, keyRequest(tag, operations.keys.of(operation), bytes: bytes))
         return true
     }
 
@@ -291,9 +331,12 @@ extension RESPConnection {
 
     /// Reserves the place of the store's answer.
     private func track(_ operation: OperationMetrics, bytes: Int, isNumber: Bool = false) -> KeyRequest {
+        keyRequest(answers.expect(bytes: bytes, isNumber: isNumber), operation, bytes: bytes)
+    }
+
+    private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyRequest {
         var request = KeyRequest(
-            from: self, tag: answers.expect(bytes: bytes, isNumber: isNumber), caller: access.caller,
-            operation: operation, receivedBytes: bytes, begun: now)
+            from: self, tag: tag, caller: access.caller, operation: operation, receivedBytes: bytes, begun: now)
         request.timeout = UInt64(RESPLimits.answerMillisecondsMax) * 1_000_000
         return request
     }
@@ -303,7 +346,7 @@ extension RESPConnection {
         let (outcome, end) = (answer.isError ? RequestOutcome.rejected : .ok, MonotonicClock.now())
         operations.other.record(since: now, outcome, now: end)
         operations.other.recordSpan(since: now, outcome, now: end)
-        if case .bulk(let bytes) = answer { operations.other.count(received: 0, sent: bytes.count) }
+        operations.other.count(received: 0, sent: answer.valueBytes)
         answers.append(answer)
     }
 }
@@ -321,8 +364,7 @@ extension RESPConnection: KeyClient {
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard stage == .open else { return 0 }
         isTouched = true
-        answers.accept(answer, to: tag)
-        return if case .value(let value?) = answer { value.count } else { 0 }
+        return answers.accept(answer, to: tag)
     }
 
     func sendAnswers() {
@@ -374,6 +416,16 @@ extension RESPConnection: KeyClient {
         deadline?.cancel()
         deadline = handle.eventLoop.scheduleTask(in: .milliseconds(milliseconds)) {
             handle.value.context?.close(promise: nil)
+        }
+    }
+}
+
+extension KeyOperation {
+    /// Whether the answer is the number that the change gave, and not +OK.
+    fileprivate var isAnsweredByNumber: Bool {
+        switch self {
+        case .write(.increment, _), .write(.deleteCounting, _), .openSession: true
+        case .write(.put, _), .write(.delete, _), .closeSession, .get, .keyspace: false
         }
     }
 }

@@ -1,5 +1,5 @@
-// Case-insensitive patterns for `CONFIG GET`: `*`, `?`, `[abc]`, `[^a-z]`, and `\` to escape a byte. Matching must stay
-// O(name × pattern) for every pattern.
+// Redis's patterns: `*`, `?`, `[abc]`, `[^a-z]`, and `\` to escape a byte. Matching must stay O(name × pattern) for
+// every pattern.
 
 /// A parsed glob pattern.
 struct RESPGlob {
@@ -8,6 +8,9 @@ struct RESPGlob {
         case one
         case byte(UInt8)
         case set([ClosedRange<UInt8>], isNegated: Bool)
+
+        /// The steps of one comparison.
+        var cost: Int { if case .set(let ranges, _) = self { 1 + ranges.count } else { 1 } }
 
         func matches(_ byte: UInt8) -> Bool {
             switch self {
@@ -20,6 +23,9 @@ struct RESPGlob {
     }
 
     private var parts: [Part] = []
+
+    /// A pattern for names in lower case, whatever the case of its own letters.
+    init(anyCase pattern: [UInt8]) { self.init(pattern.map(CommandName.lowercased)) }
 
     /// Parses a pattern. Any bytes are valid: an unclosed bracket extends to the end.
     init(_ pattern: [UInt8]) {
@@ -34,8 +40,8 @@ struct RESPGlob {
             case UInt8(ascii: "["): index = readSet(pattern, from: index + 1)
             case UInt8(ascii: "\\") where index + 1 < pattern.count:
                 index += 1
-                parts.append(.byte(Self.lowercased(pattern[index])))
-            default: parts.append(.byte(Self.lowercased(pattern[index])))
+                parts.append(.byte(pattern[index]))
+            default: parts.append(.byte(pattern[index]))
             }
             index += 1
         }
@@ -48,10 +54,11 @@ struct RESPGlob {
         if isNegated { index += 1 }
         var ranges: [ClosedRange<UInt8>] = []
         while index < pattern.count, pattern[index] != UInt8(ascii: "]") {
-            if pattern[index] == UInt8(ascii: "\\"), index + 1 < pattern.count { index += 1 }
-            let first = Self.lowercased(pattern[index])
-            if index + 2 < pattern.count, pattern[index + 1] == UInt8(ascii: "-") {
-                let last = Self.lowercased(pattern[index + 2])
+            let isEscaped: Bool = pattern[index] == UInt8(ascii: "\\") && index + 1 < pattern.count
+            if isEscaped { index += 1 }
+            let first = pattern[index]
+            if !isEscaped, index + 2 < pattern.count, pattern[index + 1] == UInt8(ascii: "-") {
+                let last = pattern[index + 2]
                 ranges.append(min(first, last)...max(first, last))
                 index += 3
             } else {
@@ -63,16 +70,34 @@ struct RESPGlob {
         return min(index, pattern.count - 1)
     }
 
-    /// Whether all of `name`, which is in lower case, matches.
-    /// - Complexity: O(name × pattern): only the last `*` is ever tried again.
+    /// The bytes with which every match begins.
+    var literalPrefix: [UInt8] {
+        var prefix: [UInt8] = []
+        for part in parts {
+            guard case .byte(let byte) = part else { break }
+            prefix.append(byte)
+        }
+        return prefix
+    }
+
+    /// Whether all of `name` matches.
     func matches(_ name: some Collection<UInt8>) -> Bool {
-        let name = Array(name)
+        var steps: Int = Int.max
+        return matches(Array(name), steps: &steps)
+    }
+
+    /// Whether all of `name` matches. It counts `steps` down, and gives up below 0.
+    /// - Complexity: O(name × pattern): only the last `*` is ever tried again.
+    func matches(_ name: [UInt8], steps: inout Int) -> Bool {
         var part = 0
         var position = 0
         var retry: (part: Int, position: Int)?
         while position < name.count {
+            steps -= part < parts.count ? parts[part].cost : 1
+            guard steps >= 0 else { return false }
             if part < parts.count, case .any = parts[part] {
                 part += 1
+                if part == parts.count { return true }
                 retry = (part, position)
             } else if part < parts.count, parts[part].matches(name[position]) {
                 part += 1
@@ -87,9 +112,5 @@ struct RESPGlob {
         }
         if part < parts.count, case .any = parts[part] { part += 1 }
         return part == parts.count
-    }
-
-    private static func lowercased(_ byte: UInt8) -> UInt8 {
-        byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
     }
 }

@@ -10,11 +10,29 @@ enum RESPLimits {
     static let bulkBytesMax = KeyValueLimits.valueBytesMax
     /// The size of a whole command: the largest SET, plus room for a long DEL.
     static let commandBytesMax = KeyValueLimits.valueBytesMax + 1024 * 1024
-    /// Keys of one DEL; each may cost a read and a write.
+    /// Keys of a DEL that takes the short path. A longer one is a transaction.
     static let keysPerDeleteMax = KeyValueLimits.keysPerDeleteMax
-    /// Names or patterns that `CONFIG GET` and `COMMAND INFO` look at.
+    /// Keys of one command.
+    static let keysMax: Int = KeyspaceLimits.stepsMax
+    /// Commands between MULTI and EXEC, where a command counts once for each key; and the bytes of their arguments.
+    static let queuedStepsMax: Int = KeyspaceLimits.stepsMax
+    static let queuedBytesMax: Int = commandBytesMax
+    /// Keys that one connection watches, and their bytes.
+    static let watchedKeysMax: Int = 4096
+    static let watchedBytesMax: Int = 1024 * 1024
+    /// Writes of one connection that are in flight and return values. Their answers can't wait for room.
+    static let writesWithValuesMax: Int = 16
+    /// One pattern of SCAN or KEYS.
+    static let keyPatternBytesMax: Int = KeyValueLimits.keyBytesMax
+    /// Matching a page of keys may take this many steps, and some more for each byte of the keys.
+    static let matchStepsMin: Int = 65_536
+    static let matchStepsPerByteMax: Int = 16
+    /// A listener remembers at least this many unused cursors of SCAN, or this many bytes of their keys.
+    static let cursorsMax: Int = 16_384
+    static let cursorBytesMax: Int = 4 * 1024 * 1024
+    /// Names or patterns that `CONFIG GET`, `COMMAND` and `INFO` look at.
     static let namesMax = 128
-    /// One pattern of `CONFIG GET`.
+    /// One pattern of `CONFIG GET` or `COMMAND LIST`.
     static let patternBytesMax = 256
     /// The length of a client's name (`CLIENT SETNAME`, `SETINFO`, `HELLO SETNAME`).
     static let clientNameBytesMax = 1024

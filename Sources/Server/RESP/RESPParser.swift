@@ -79,10 +79,17 @@ struct RESPParser {
         return withBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
-    /// The two arguments after the command's name, in place.
-    func withKeyAndValue(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) {
-        let (key, value) = (progress.ranges[1], progress.ranges[2])
+    /// The first argument after the command's name and a later one, in place.
+    func withKeyAndValue(at index: Int = 2, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) {
+        let (key, value) = (progress.ranges[1], progress.ranges[index])
         withBytes { body(UnsafeRawBufferPointer(rebasing: $0[key]), UnsafeRawBufferPointer(rebasing: $0[value])) }
+    }
+
+    /// A copy whose command begins at argument `count`. Use it only to read arguments.
+    func droppingArguments(_ count: Int) -> RESPParser {
+        var rest: RESPParser = self
+        rest.progress.ranges.removeFirst(count)
+        return rest
     }
 
     private func withBytes<Value>(_ body: (UnsafeRawBufferPointer) -> Value) -> Value {

@@ -10,10 +10,14 @@ enum RESPReply: Sendable {
     case pong
     case null
     case bulk([UInt8])
+    /// Text for people, in RESP2 a bulk string.
+    case verbatim([UInt8])
     case integer(Int)
     /// A simple string.
     case status(String)
     case array([RESPReply])
+    /// In RESP2 an array.
+    case set([RESPReply])
     case nullArray
     /// A map, in RESP2 a flat array of names and values.
     case map([(String, RESPReply)])
@@ -23,6 +27,12 @@ enum RESPReply: Sendable {
     case fatal(String)
     /// `+OK`, after which the connection closes.
     case goodbye
+
+    init(text: String) { self = .bulk(Array(text.utf8)) }
+
+    static func wrongArity(_ name: String) -> RESPReply {
+        .error("ERR wrong number of arguments for '\(name)' command")
+    }
 
     /// Whether this is the connection's last answer.
     var endsConnection: Bool {
@@ -42,11 +52,20 @@ enum RESPReply: Sendable {
     /// Bytes on the wire, roughly.
     var size: Int {
         switch self {
-        case .bulk(let bytes): bytes.count + 16
-        case .array(let elements): elements.reduce(16) { $0 + $1.size }
+        case .bulk(let bytes), .verbatim(let bytes): bytes.count + 16
+        case .array(let elements), .set(let elements): elements.reduce(16) { $0 + $1.size }
         case .map(let pairs): pairs.reduce(16) { $0 + $1.0.utf8.count + 16 + $1.1.size }
         case .status(let text), .error(let text), .fatal(let text): text.utf8.count + 3
         default: 8
+        }
+    }
+
+    /// The bytes of the keys and values in it.
+    var valueBytes: Int {
+        switch self {
+        case .bulk(let bytes), .verbatim(let bytes): bytes.count
+        case .array(let elements): elements.reduce(0) { $0 + $1.valueBytes }
+        default: 0
         }
     }
 
@@ -58,9 +77,8 @@ enum RESPReply: Sendable {
         case .notLeader, .unavailable: self = .error("TRYAGAIN \(sentence)")
         case .unknown: self = .fatal("UNKNOWN \(sentence)")
         // In Redis's words, which client libraries know.
-        case .invalid(.notAnInteger, IncrementRefusal.outOfRange):
-            self = .error("ERR increment or decrement would overflow")
-        case .invalid(.notAnInteger, _): self = .error("ERR value is not an integer or out of range")
+        case .invalid(.notAnInteger, IncrementRefusal.outOfRange): self.init(StepFailure.outOfRange)
+        case .invalid(.notAnInteger, _): self.init(StepFailure.notAnInteger)
         case .invalid, .storage: self = .error("ERR \(sentence)")
         }
     }
@@ -76,6 +94,15 @@ enum RESPReply: Sendable {
         case .array(let elements):
             Self.writeHeader(UInt8(ascii: "*"), elements.count, to: &buffer)
             for element in elements { element.write(to: &buffer, version: version) }
+        case .set(let elements):
+            Self.writeHeader(UInt8(ascii: version == 3 ? "~" : "*"), elements.count, to: &buffer)
+            for element in elements { element.write(to: &buffer, version: version) }
+        case .verbatim(let bytes):
+            guard version == 3 else { return RESPReply.bulk(bytes).write(to: &buffer, version: version) }
+            Self.writeHeader(UInt8(ascii: "="), bytes.count + 4, to: &buffer)
+            buffer.writeStaticString("txt:")
+            buffer.writeBytes(bytes)
+            buffer.writeStaticString("\r\n")
         case .nullArray: buffer.writeStaticString(version == 3 ? "_\r\n" : "*-1\r\n")
         case .map(let pairs):
             if version == 3 {

@@ -81,6 +81,9 @@ final class RESPServer: Sendable {
     ) async throws -> RESPServer {
         let connections = Connections(most: connectionsMax)
         let operations = RESPOperations(requests)
+        let information: RESPInformation = RESPInformation(
+            node: status, metrics: requests, connectionsMax: connectionsMax)
+        let cursors: RESPCursors = RESPCursors()
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -104,8 +107,8 @@ final class RESPServer: Sendable {
                     try gate.accept(channel, on: .resp)
                     try channel.pipeline.syncOperations.addHandler(
                         RESPConnection(
-                            requests: layer.requests(on: channel.eventLoop), status: status, id: connections.nextID(),
-                            operations: operations, authenticator: authenticator))
+                            requests: layer.requests(on: channel.eventLoop), information: information, cursors: cursors,
+                            id: connections.nextID(), operations: operations, authenticator: authenticator))
                 }
             }
         do {

@@ -170,6 +170,9 @@ package struct ConnectionMetrics: Sendable {
     let sentBytes = Counter()
 
     package init() {}
+
+    /// The connections that were accepted since the start.
+    package var openedCount: UInt64 { opened.value }
 }
 
 /// The sums of one front end since the start.

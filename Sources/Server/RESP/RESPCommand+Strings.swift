@@ -1,0 +1,211 @@
+// The commands that read and write values. GET, SET without options, and the integer increments are not plans: they
+// take the request layer's cheaper paths, which also work while a cluster is below the feature level of transactions.
+import FrontEndKit
+import KeyValue
+
+extension RESPCommand {
+    private static let reads: String = "readonly fast"
+    private static let writes: String = "write denyoom"
+    private static let edits: String = "write denyoom fast"
+
+    static let stringRows: [RESPCommand] = [
+        RESPCommand("get", 2, reads, .one, "Reads a key's value.") { _ in .get },
+        RESPCommand("set", -3, writes, .one, "Writes a value, perhaps with a condition and a deadline.") {
+            $0.argumentCount == 3 ? .set : setWithOptions($0)
+        },
+        RESPCommand("incr", 2, edits, .one, "Adds 1 to an integer.") { increment($0, by: 1) },
+        RESPCommand("decr", 2, edits, .one, "Subtracts 1 from an integer.") { increment($0, by: -1) },
+        RESPCommand("incrby", 3, edits, .one, "Adds to an integer.") { increment($0, by: $0.integer(2)) },
+        RESPCommand("decrby", 3, edits, .one, "Subtracts from an integer.", read: decrement),
+        RESPCommand("incrbyfloat", 3, edits, .one, "Adds to a decimal number.", read: incrementDecimal),
+        RESPCommand("setex", 4, writes, .one, "Writes a value that lives for some seconds.") {
+            setExpiring($0, .seconds)
+        },
+        RESPCommand("psetex", 4, writes, .one, "Writes a value that lives for some milliseconds.") {
+            setExpiring($0, .milliseconds)
+        },
+        RESPCommand("setnx", 3, edits, .one, "Writes a value if the key is missing.") {
+            .plan(.number(.put(KeyPut(key: $0.argument(1), value: $0.argument(2), condition: .absent))))
+        },
+        RESPCommand("getset", 3, edits, .one, "Writes a value and returns the previous one.") {
+            .plan(.set(KeyPut(key: $0.argument(1), value: $0.argument(2), returnsPrevious: true)))
+        },
+        RESPCommand("getex", -2, "write fast", .one, "Reads a value and changes its deadline.", read: getAndExpire),
+        RESPCommand("getdel", 2, "write fast", .one, "Deletes a key and returns its value.") {
+            .plan(RESPPlan(.delete(.key($0.argument(1)), returnsPrevious: true)) { RESPReply(valueOf: $0.record) })
+        },
+        RESPCommand("delifeq", 3, "write fast", .one, "Deletes a key if it has the given value.") {
+            .plan(.number(.delete(.key($0.argument(1)), ifValue: $0.argument(2))))
+        },
+        RESPCommand("mget", -2, reads, .all, "Reads several values at one moment.", read: getSeveral),
+        RESPCommand("mset", -3, writes, .pairs, "Writes several values at one moment.") {
+            setSeveral($0, onlyIfAllAreMissing: false)
+        },
+        RESPCommand("msetnx", -3, writes, .pairs, "Writes several values if all the keys are missing.") {
+            setSeveral($0, onlyIfAllAreMissing: true)
+        },
+        RESPCommand("append", 3, edits, .one, "Adds bytes to the end of a value.") {
+            .plan(.number(.append(key: $0.argument(1), suffix: $0.argument(2))))
+        },
+        RESPCommand("strlen", 2, reads, .one, "Gives the length of a value.") { .plan(length(of: $0.argument(1))) },
+        RESPCommand("getrange", 4, "readonly", .one, "Reads a part of a value.", read: getRange),
+        RESPCommand("substr", 4, "readonly", .one, "Reads a part of a value, as GETRANGE does.", read: getRange),
+        RESPCommand("setrange", 4, writes, .one, "Overwrites a part of a value.", read: setRange),
+    ]
+
+    // MARK: SET and GETEX
+
+    /// The options of SET and GETEX. An option may be repeated, but not joined by another of its kind.
+    private struct Options {
+        /// The words of the options; 0 for none.
+        var condition: UInt64 = 0
+        var expiry: UInt64 = 0
+        /// The positions of their arguments.
+        var conditionIndex: Int = 0
+        var expiryIndex: Int = 0
+        var returnsPrevious: Bool = false
+
+        /// Nil for a syntax error.
+        init?(_ parser: RESPParser, isSet: Bool) {
+            var index: Int = isSet ? 3 : 2
+            while index < parser.argumentCount {
+                let word: UInt64 = parser.word(index)
+                let hasArgument: Bool = index + 1 < parser.argumentCount
+                if isSet, word == CommandName.nx || word == CommandName.xx, condition == 0 || condition == word {
+                    condition = word
+                } else if isSet, word == CommandName.ifEqual, condition == 0, hasArgument {
+                    index += 1
+                    (condition, conditionIndex) = (word, index)
+                } else if isSet, word == CommandName.get {
+                    returnsPrevious = true
+                } else if expiry != 0, expiry != word {
+                    return nil
+                } else if word == (isSet ? CommandName.keepTTL : CommandName.persist) {
+                    expiry = word
+                } else if RESPTimeUnit(option: word) != nil, hasArgument {
+                    index += 1
+                    (expiry, expiryIndex) = (word, index)
+                } else {
+                    return nil
+                }
+                index += 1
+            }
+        }
+    }
+
+    private static func setWithOptions(_ parser: RESPParser) -> RESPRequest {
+        guard let options = Options(parser, isSet: true) else { return .syntaxError }
+        guard let unit = RESPTimeUnit(option: options.expiry) else {
+            return put(parser, valueIndex: 2, options.expiry == 0 ? .never : .unchanged, options)
+        }
+        return unit.read(parser, at: options.expiryIndex, mustBePositive: true) {
+            put(parser, valueIndex: 2, $0, options.condition == 0 && !options.returnsPrevious ? nil : options)
+        }
+    }
+
+    private static func setExpiring(_ parser: RESPParser, _ unit: RESPTimeUnit) -> RESPRequest {
+        unit.read(parser, at: 2, mustBePositive: true) { put(parser, valueIndex: 3, $0, nil) }
+    }
+
+    private static func put(
+        _ parser: RESPParser, valueIndex: Int, _ expiry: KeyExpiry, _ options: Options?
+    ) -> RESPRequest {
+        if options == nil, case .after(let milliseconds) = expiry, milliseconds <= KeyValueWrites.timeToLiveMax {
+            return .setExpiring(valueIndex: valueIndex, milliseconds: milliseconds)
+        }
+        var put: KeyPut = KeyPut(key: parser.argument(1), value: parser.argument(valueIndex), expiry: expiry)
+        if let options {
+            put.returnsPrevious = options.returnsPrevious
+            switch options.condition {
+            case CommandName.nx: put.condition = .absent
+            case CommandName.xx: put.condition = .present
+            case CommandName.ifEqual: put.condition = .value(parser.argument(options.conditionIndex))
+            default: break
+            }
+        }
+        return .plan(.set(put))
+    }
+
+    private static func getAndExpire(_ parser: RESPParser) -> RESPRequest {
+        guard let options = Options(parser, isSet: false) else { return .syntaxError }
+        let key: [UInt8] = parser.argument(1)
+        let read: RESPPlan = .value(of: key)
+        func expiring(_ expiry: KeyExpiry, if conditions: ExpiryConditions) -> RESPRequest {
+            .plan(RESPPlan(steps: read.steps + [.expire(key: key, expiry, if: conditions)], reply: read.reply))
+        }
+        guard let unit = RESPTimeUnit(option: options.expiry) else {
+            return options.expiry == 0 ? .plan(read) : expiring(.never, if: .hasOne)
+        }
+        return unit.read(parser, at: options.expiryIndex, mustBePositive: true) { expiring($0, if: []) }
+    }
+
+    // MARK: Numbers
+
+    private static func increment(_ parser: RESPParser, by amount: Int64?) -> RESPRequest {
+        guard let amount else { return .notAnInteger }
+        return .change(.write(.increment(key: parser.argument(1), by: amount), session: nil))
+    }
+
+    private static func decrement(_ parser: RESPParser) -> RESPRequest {
+        let amount: Int64? = parser.integer(2)
+        guard amount != Int64.min else { return .reply(.error("ERR decrement would overflow")) }
+        return increment(parser, by: amount.map { -$0 })
+    }
+
+    private static func incrementDecimal(_ parser: RESPParser) -> RESPRequest {
+        let step: TransactionStep = .incrementDecimal(key: parser.argument(1), by: parser.argument(2))
+        return .plan(
+            RESPPlan(step) { result in
+                guard case .bytes(let sum?) = result else { return nil }
+                return .bulk(sum)
+            })
+    }
+
+    // MARK: Several keys
+
+    private static func getSeveral(_ parser: RESPParser) -> RESPRequest {
+        let steps: [TransactionStep] = parser.arguments(from: 1).map { .range(RangeQuery(.key($0))) }
+        return .plan(
+            RESPPlan(steps: steps) { outcome in .array(outcome.results.map { RESPReply(valueOf: $0.record) }) })
+    }
+
+    private static func setSeveral(_ parser: RESPParser, onlyIfAllAreMissing: Bool) -> RESPRequest {
+        guard parser.argumentCount % 2 == 1 else { return .reply(.wrongArity(parser.text(0).lowercased())) }
+        let puts: [KeyPut] = stride(from: 1, to: parser.argumentCount, by: 2).map {
+            KeyPut(key: parser.argument($0), value: parser.argument($0 + 1))
+        }
+        let steps: [TransactionStep] = puts.map { .put($0) }
+        guard onlyIfAllAreMissing else { return .plan(RESPPlan(steps: steps) { _ in .ok }) }
+        let missing: [KeyComparison] = puts.map { KeyComparison(.key($0.key), .equal, .modRevision(0)) }
+        return .plan(.number(.transaction(KeyTransaction(if: missing, then: steps, seesEarlierSteps: true))))
+    }
+
+    // MARK: Parts of values
+
+    private static func length(of key: [UInt8]) -> RESPPlan {
+        .read(key, .records) { record, _ in .integer(record?.value.count ?? 0) }
+    }
+
+    private static func getRange(_ parser: RESPParser) -> RESPRequest {
+        guard let start = parser.integer(2), let end = parser.integer(3) else { return .notAnInteger }
+        return .plan(
+            .read(parser.argument(1), .records) { record, _ in
+                guard let value = record?.value, start >= 0 || end >= 0 || start <= end else { return .bulk([]) }
+                // A negative position counts from the end, and stops at the first byte.
+                let first: Int = max(0, start < 0 ? value.count + Int(start) : Int(start))
+                let last: Int = min(value.count - 1, max(0, end < 0 ? value.count + Int(end) : Int(end)))
+                return .bulk(first <= last ? Array(value[first...last]) : [])
+            })
+    }
+
+    private static func setRange(_ parser: RESPParser) -> RESPRequest {
+        guard let offset = parser.integer(2) else { return .notAnInteger }
+        guard offset >= 0 else { return .reply(.error("ERR offset is out of range")) }
+        let bytes: [UInt8] = parser.argument(3)
+        guard !bytes.isEmpty else { return .plan(length(of: parser.argument(1))) }
+        guard Int(offset) <= KeyValueLimits.valueBytesMax - bytes.count else {
+            return .reply(RESPReply(StepFailure.valueTooLong))
+        }
+        return .plan(.number(.overwrite(key: parser.argument(1), offset: Int(offset), bytes: bytes)))
+    }
+}

@@ -1,0 +1,52 @@
+// The cursors of SCAN. Clients read a cursor as a number, so it can't hold a key; this table maps numbers to keys. All
+// connections of a listener share it, because a pool may send each call of a scan over another connection.
+import Synchronization
+
+/// A bounded table from cursors to the keys at which their scans go on.
+final class RESPCursors: Sendable {
+    /// Forgets its older half when the newer one is full.
+    private struct Generations {
+        private var newer: [UInt64: [UInt8]] = [:]
+        private var older: [UInt64: [UInt8]] = [:]
+        private var newerBytes: Int = 0
+
+        mutating func insert(_ key: [UInt8], for cursor: UInt64) {
+            if newer.count >= RESPLimits.cursorsMax || newerBytes >= RESPLimits.cursorBytesMax {
+                (older, newer, newerBytes) = (newer, [:], 0)
+            }
+            newer[cursor] = key
+            newerBytes += key.count
+        }
+
+        mutating func remove(_ cursor: UInt64) -> [UInt8]? {
+            guard let key = newer.removeValue(forKey: cursor) else { return older.removeValue(forKey: cursor) }
+            newerBytes -= key.count
+            return key
+        }
+    }
+
+    private struct State {
+        var unused: Generations = Generations()
+        /// Kept for retries. They are apart so that a fast scan does not push out the cursor of a slow one.
+        var used: Generations = Generations()
+    }
+
+    private let state: Mutex<State> = Mutex(State())
+
+    /// A new cursor. It is random, so that another node or a restarted one does not take it for one of its own, and
+    /// below 2^53, so that JavaScript's numbers hold it.
+    func cursor(at key: [UInt8]) -> UInt64 {
+        let cursor: UInt64 = UInt64.random(in: (1 << 32)..<(1 << 53))
+        state.withLock { $0.unused.insert(key, for: cursor) }
+        return cursor
+    }
+
+    /// Nil if the cursor is unknown or forgotten.
+    func position(of cursor: UInt64) -> [UInt8]? {
+        state.withLock { state in
+            guard let key = state.unused.remove(cursor) ?? state.used.remove(cursor) else { return nil }
+            state.used.insert(key, for: cursor)
+            return key
+        }
+    }
+}

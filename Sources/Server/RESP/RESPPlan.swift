@@ -1,0 +1,158 @@
+// A command as steps of a transaction, with the function that turns their results into the reply. The same plan serves
+// alone and as a part of EXEC. It must not trap on results of another shape: a session may repeat an earlier answer.
+import KeyValue
+
+/// What a command does in the store, and how it is answered. It stays on its connection's event loop.
+struct RESPPlan {
+    /// What the steps gave.
+    struct Outcome {
+        /// Whether the comparisons held.
+        var succeeded: Bool = true
+        var results: ArraySlice<StepResult> = []
+        var revision: UInt64 = 0
+        /// The Unix time in milliseconds by which the store judged deadlines.
+        var now: Int64 = 0
+    }
+
+    let steps: [TransactionStep]
+    var comparisons: [KeyComparison] = []
+    var session: WriteSequence?
+    /// `reply` changes the connection's state, so later commands wait for it.
+    var isBarrier: Bool = false
+    let reply: (Outcome) -> RESPReply
+
+    init(steps: [TransactionStep], reply: @escaping (Outcome) -> RESPReply) {
+        self.steps = steps
+        self.reply = reply
+    }
+
+    /// A plan that needs no store.
+    init(_ reply: RESPReply) { self.init(steps: []) { _ in reply } }
+
+    /// A plan of one step. If `reply` gives nil, the answer is the step's failure.
+    init(_ step: TransactionStep, reply: @escaping (StepResult) -> RESPReply?) {
+        self.init(steps: [step]) { outcome in
+            guard let result = outcome.results.first else { return .mismatch }
+            if let answer = reply(result) { return answer }
+            guard case .failed(let failure) = result else { return .mismatch }
+            return RESPReply(failure)
+        }
+    }
+
+    var needsStore: Bool { !steps.isEmpty || !comparisons.isEmpty }
+    var request: KeyspaceRequest { .transaction(KeyTransaction(if: comparisons, then: steps)) }
+
+    /// Whether the answer may be much larger than the request.
+    var returnsValues: Bool {
+        steps.contains { step in
+            switch step {
+            case .range(let query): query.content != .count
+            case .put(let put): put.returnsPrevious
+            case .delete(_, _, let returnsPrevious): returnsPrevious
+            default: false
+            }
+        }
+    }
+
+    /// The steps as the store's limit counts them.
+    var stepCount: Int {
+        steps.reduce(0) { count, step in
+            guard case .transaction(let nested) = step else { return count + 1 }
+            return count + 1 + nested.comparisons.count + nested.success.count
+        }
+    }
+}
+
+// MARK: - Plans that several commands share
+
+extension RESPPlan {
+    /// Reads one key. `reply` gets nil for a missing key.
+    static func read(
+        _ key: [UInt8], _ content: RangeQuery.Content, reply: @escaping (KeyRecord?, _ now: Int64) -> RESPReply
+    ) -> RESPPlan {
+        RESPPlan(steps: [.range(RangeQuery(.key(key), content: content))]) { outcome in
+            reply(outcome.results.first?.record, outcome.now)
+        }
+    }
+
+    static func value(of key: [UInt8]) -> RESPPlan { read(key, .records) { record, _ in RESPReply(valueOf: record) } }
+
+    /// SET with any options.
+    static func set(_ put: KeyPut) -> RESPPlan {
+        let returnsPrevious: Bool = put.returnsPrevious
+        return RESPPlan(.put(put)) { result in
+            guard case .put(let isWritten, let previous) = result else { return nil }
+            return returnsPrevious ? RESPReply(valueOf: previous) : isWritten ? .ok : .null
+        }
+    }
+
+    static func delete(_ keys: [[UInt8]]) -> RESPPlan { sum(keys.map { .delete(.key($0)) }) }
+
+    /// Answers with the step's number.
+    static func number(_ step: TransactionStep) -> RESPPlan { RESPPlan(step) { $0.number.map(RESPReply.integer) } }
+
+    /// Answers with the sum of the steps' numbers.
+    static func sum(_ steps: [TransactionStep]) -> RESPPlan {
+        RESPPlan(steps: steps) { outcome in .integer(outcome.results.reduce(0) { $0 &+ ($1.number ?? 0) }) }
+    }
+}
+
+extension StepResult {
+    /// The key that the step read, replaced or deleted.
+    var record: KeyRecord? {
+        switch self {
+        case .range(let page): page.records.first
+        case .put(_, let previous): previous
+        case .deleted(_, let previous): previous.first
+        default: nil
+        }
+    }
+
+    /// A count, a length or a sum; 1 and 0 for yes and no.
+    var number: Int? {
+        switch self {
+        case .range(let page): page.count
+        case .deleted(let count, _): count
+        case .number(let number): Int(number)
+        case .put(let isDone, _), .done(let isDone), .transaction(let isDone, _): isDone ? 1 : 0
+        case .bytes, .failed: nil
+        }
+    }
+}
+
+extension RESPReply {
+    static let mismatch: RESPReply = .error("ERR the session has used this sequence number for another command")
+
+    init(valueOf record: KeyRecord?) { self = record.map { .bulk($0.value) } ?? .null }
+
+    /// A step's failure in Redis's words.
+    init(_ failure: StepFailure) {
+        let sentence: String =
+            switch failure {
+            case .notAnInteger: "value is not an integer or out of range"
+            case .outOfRange: "increment or decrement would overflow"
+            case .notADecimal: "value is not a valid float"
+            case .notFinite: "increment would produce NaN or Infinity"
+            case .valueTooLong: "string exceeds maximum allowed size (proto-max-bulk-len)"
+            case .noSuchKey: "no such key"
+            case .invalidExpiry: "invalid expire time"
+            }
+        self = .error("ERR " + sentence)
+    }
+
+    init(_ refusal: KeyspaceRefusal) {
+        if case .exhausted = refusal { self = .error("TRYAGAIN \(refusal)") } else { self = .error("ERR \(refusal)") }
+    }
+
+    /// The store's answer to a plan.
+    init(_ answer: KeyspaceAnswer, by reply: (RESPPlan.Outcome) -> RESPReply) {
+        switch answer.outcome {
+        case .transaction(let succeeded, let results):
+            self = reply(
+                RESPPlan.Outcome(
+                    succeeded: succeeded, results: results[...], revision: answer.revision, now: answer.now))
+        case .refused(let refusal): self.init(refusal)
+        case .lease, .leases, .done: self = .mismatch
+        }
+    }
+}

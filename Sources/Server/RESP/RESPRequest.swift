@@ -1,0 +1,139 @@
+// Turns a parsed command into a request for the store, or into an immediate reply. It knows the commands' syntax, but
+// nothing of sockets or the store. A malformed command becomes an error reply.
+import FrontEndKit
+import KeyValue
+
+/// What a command asks for.
+enum RESPRequest {
+    /// `GET key`. The key stays in the parser's buffer.
+    case get
+    /// `SET key value`. Both stay in the parser's buffer.
+    case set
+    /// A write with a time to live and no condition. The key is argument 1; both stay in the parser's buffer.
+    case setExpiring(valueIndex: Int, milliseconds: Int64)
+    /// SET and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
+    /// answers the number of keys that existed.
+    case change(KeyOperation)
+    /// Any other command on keys.
+    indirect case plan(RESPPlan)
+    indirect case scan(RESPScan)
+    /// Needs no store. Inside MULTI it is queued, even if it is an error.
+    case reply(RESPReply)
+    /// The command is unknown, has the wrong number of arguments, or is not allowed. Inside MULTI it makes EXEC fail.
+    case refusal(RESPReply)
+    /// HELLO: the protocol version from here on, and the client's name.
+    case hello(RESPHello)
+    /// AUTH, or HELLO with AUTH, which takes effect only if the credentials are right.
+    case signIn(Credentials, RESPHello?)
+    /// CLIENT: about the connection itself.
+    case client(RESPClientRequest)
+    /// The names are in lower case.
+    case info(sections: [String])
+    case transaction(RESPTransaction.Control)
+    /// RESET: the connection becomes like a new one.
+    case reset
+    /// A line of an HTTP request, as a browser would send it. The connection is closed without an answer.
+    case crossProtocol
+}
+
+extension RESPRequest {
+    /// Interprets the command that `parser` has just parsed.
+    init(_ parser: RESPParser) {
+        if let row = parser.withArgument(0, RESPCommand.row) {
+            self = RESPCommand.all[row].request(parser)
+        } else {
+            self = .refusal(RESPUnknownCommand.reply(parser))
+        }
+    }
+
+    static var syntaxError: RESPRequest { .reply(.error("ERR syntax error")) }
+    static var notAnInteger: RESPRequest { .reply(RESPReply(StepFailure.notAnInteger)) }
+
+    /// The request as steps of a transaction; nil if it can't be a part of one. `parser` still holds the command.
+    func asPlan(_ parser: RESPParser) -> RESPPlan? {
+        switch self {
+        case .plan(let plan): plan
+        case .reply(let reply): RESPPlan(reply)
+        case .get: .value(of: parser.argument(1))
+        case .set: .set(KeyPut(key: parser.argument(1), value: parser.argument(2)))
+        case .setExpiring(let index, let milliseconds):
+            .set(
+                KeyPut(
+                    key: parser.argument(1), value: parser.argument(index), expiry: .after(milliseconds: milliseconds)))
+        case .change(.write(.delete(let key), nil)): RESPPlan(.delete(.key(key))) { _ in .ok }
+        case .change(.write(.deleteCounting(let keys), nil)): .delete(keys)
+        case .change(.write(.increment(let key, let amount), nil)): .number(.increment(key: key, by: amount))
+        default: nil
+        }
+    }
+}
+
+/// A short word as one number, letters in lower case, so that it is found by comparing integers.
+enum CommandName {
+    static let open = pack("open")
+    static let close = pack("close")
+    static let sequence = pack("seq")
+    static let acknowledged = pack("ack")
+    static let auth = pack("auth")
+    static let setName = pack("setname")
+    static let on = pack("on")
+    static let off = pack("off")
+    static let count = pack("count")
+    static let nx: UInt64 = pack("nx")
+    static let xx: UInt64 = pack("xx")
+    static let gt: UInt64 = pack("gt")
+    static let lt: UInt64 = pack("lt")
+    static let ex: UInt64 = pack("ex")
+    static let px: UInt64 = pack("px")
+    static let exAt: UInt64 = pack("exat")
+    static let pxAt: UInt64 = pack("pxat")
+    static let get: UInt64 = pack("get")
+    static let ifEqual: UInt64 = pack("ifeq")
+    static let keepTTL: UInt64 = pack("keepttl")
+    static let persist: UInt64 = pack("persist")
+    static let replace: UInt64 = pack("replace")
+    static let database: UInt64 = pack("db")
+    static let sync: UInt64 = pack("sync")
+    static let async: UInt64 = pack("async")
+    static let match: UInt64 = pack("match")
+    static let type: UInt64 = pack("type")
+    static let noValues: UInt64 = pack("novalues")
+    static let noScores: UInt64 = pack("noscores")
+    static let filterBy: UInt64 = pack("filterby")
+    static let pattern: UInt64 = pack("pattern")
+    static let category: UInt64 = pack("aclcat")
+    static let module: UInt64 = pack("module")
+
+    static var bytesMax: Int { 8 }
+
+    static func lowercased(_ byte: UInt8) -> UInt8 {
+        byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
+    }
+
+    /// Up to 8 bytes as a number; 0 for a longer word or one that starts with a zero byte, which no command has.
+    static func pack(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+        guard bytes.count <= bytesMax, bytes.first != 0 else { return 0 }
+        var packed: UInt64 = 0
+        for byte in bytes { packed = packed << 8 | UInt64(lowercased(byte)) }
+        return packed
+    }
+
+    private static func pack(_ name: StaticString) -> UInt64 {
+        pack(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))
+    }
+}
+
+extension RESPParser {
+    /// An argument for comparison with the words of ``CommandName``.
+    func word(_ index: Int) -> UInt64 { withArgument(index, CommandName.pack) }
+
+    func integer(_ index: Int) -> Int64? { withArgument(index) { RESPInteger.signed($0) } }
+
+    /// The beginning of an argument, for names and for errors.
+    func text(_ index: Int, bytesMax: Int = 128) -> String {
+        withArgument(index) { String(decoding: $0.prefix(bytesMax), as: UTF8.self) }
+    }
+
+    /// Copies of the arguments from `start` on.
+    func arguments(from start: Int) -> [[UInt8]] { (start..<argumentCount).map { argument($0) } }
+}
