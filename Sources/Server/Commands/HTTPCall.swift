@@ -1,4 +1,4 @@
-// One HTTP request of a command to a node, and its JSON answer.
+// One HTTP request of a command to a node, and its answer.
 import AsyncHTTPClient
 import Foundation
 import FrontEndKit
@@ -13,7 +13,8 @@ struct HTTPCall {
     static let connectTimeout = TimeAmount.seconds(3)
     /// A change may have to wait for a leader.
     static let answerTimeout = TimeAmount.seconds(10)
-    static let answerBytesMax = 16 * 1024 * 1024
+    /// The longest value fits, also if JSON has escaped each of its bytes.
+    static let answerBytesMax = 128 * 1024 * 1024
 
     let address: ListenAddress
     private let options: ClientOptions
@@ -26,19 +27,51 @@ struct HTTPCall {
         self.mayRedirect = mayRedirect
     }
 
+    /// A request. Its query is escaped already; its path is not.
+    struct Request: Sendable {
+        var method: String
+        var path: String
+        var query: String = ""
+        var headers: HTTPHeaders = [:]
+        var body: ByteBuffer?
+        /// Whether it changes nothing, although its method is not GET.
+        var isRead: Bool = false
+        /// The longest silence within the answer.
+        var readTimeout: TimeAmount = HTTPCall.answerTimeout
+    }
+
     /// - Throws: `CommandError` with the server's own sentence when it refuses.
     func send<Answer: Decodable & Sendable>(
         _ method: String, _ path: String, query: String = "", body: Data?
     ) async throws -> Answer {
-        let (status, content): (HTTPResponseStatus, Data)
+        let request: Request = Request(
+            method: method, path: path, query: query, headers: body == nil ? [:] : ["Content-Type": "application/json"],
+            body: body.map { ByteBuffer(bytes: $0) })
+        let (status, content): (HTTPResponseStatus, Data) = try await send(request) { response in
+            (response.status, Data(try await response.body.collect(upTo: Self.answerBytesMax).readableBytesView))
+        }
+        guard (200..<300).contains(status.code) else { throw refusal(status, content, path: path) }
         do {
-            (status, content) = try await exchange(method, path, query, body)
+            return try JSONDecoder().decode(Answer.self, from: content)
+        } catch {
+            throw unreadable
+        }
+    }
+
+    /// Sends a request, and lets `read` take the answer, whatever its status.
+    /// - Throws: `CommandError` if no whole answer arrives.
+    func send<Answer: Sendable>(
+        _ request: Request, read: @escaping @Sendable (HTTPClientResponse) async throws -> Answer
+    ) async throws -> Answer {
+        let (method, path) = (request.method, request.path)
+        do {
+            return try await exchange(request, read: read)
         } catch let error as ClientError {
             throw CommandError.usage(error.description)
         } catch {
             let isLate = [.deadlineExceeded, .readTimeout, .connectTimeout].contains(error as? HTTPClientError)
             if !isLate, !(error is NIOConnectionError), let call = try await redirected(method, path) {
-                return try await call.send(method, path, query: query, body: body)
+                return try await call.send(request, read: read)
             }
             if let refusal = ClientError.tlsRefusal(error, by: "\(address)") {
                 throw CommandError.failed(refusal.description)
@@ -51,23 +84,25 @@ struct HTTPCall {
             }
             let isUnsent = error is NIOConnectionError || error as? HTTPClientError == .connectTimeout
             let doubt =
-                method == "GET" || isUnsent ? "" : "the change may have been made, so look before you repeat it; "
+                method == "GET" || request.isRead || isUnsent
+                ? "" : "the change may have been made, so look before you repeat it; "
             throw CommandError.failed(
                 "no answer from \(address) (\(EndpointProbe.reason(error, at: address))); \(doubt)"
                     + "check that a node's --http is there, or give another with --endpoint")
         }
-        guard (200..<300).contains(status.code) else {
-            let problem = try? JSONDecoder().decode(ChangeAnswer.self, from: content)
-            let text = problem?.error ?? "\(address) answered with status \(status.code)"
-            // The bootstrap takes no credentials.
-            let lacksCredentials = status == .unauthorized && path != "/bootstrap"
-            throw CommandError.failed(lacksCredentials ? "\(text); \(SecurityOptions.credentialsAdvice)" : text)
-        }
-        do {
-            return try JSONDecoder().decode(Answer.self, from: content)
-        } catch {
-            throw CommandError.failed("the answer of \(address) can't be read; use the same version as the node's")
-        }
+    }
+
+    /// The error for an answer whose status is no success.
+    func refusal(_ status: HTTPResponseStatus, _ content: Data, path: String) -> CommandError {
+        let problem = try? JSONDecoder().decode(ChangeAnswer.self, from: content)
+        let text = problem?.error ?? "\(address) answered with status \(status.code)"
+        // The bootstrap takes no credentials.
+        let lacksCredentials = status == .unauthorized && path != "/bootstrap"
+        return .failed(lacksCredentials ? "\(text); \(SecurityOptions.credentialsAdvice)" : text)
+    }
+
+    var unreadable: CommandError {
+        .failed("the answer of \(address) can't be read; use the same version as the node's")
     }
 
     /// Returns a call to an HTTP listener if `address` is a node's gRPC or RESP listener. Such a listener has not
@@ -86,35 +121,31 @@ struct HTTPCall {
         return HTTPCall(address: found, options: options, mayRedirect: false)
     }
 
-    private func exchange(
-        _ method: String, _ path: String, _ query: String, _ body: Data?
-    ) async throws -> (HTTPResponseStatus, Data) {
-        let path = path.addingPercentEncoding(withAllowedCharacters: .urlPathAllowed) ?? path
-        let target = query.isEmpty ? path : "\(path)?\(query)"
+    private func exchange<Answer: Sendable>(
+        _ wanted: Request, read: @escaping @Sendable (HTTPClientResponse) async throws -> Answer
+    ) async throws -> Answer {
+        let path = wanted.path.addingPercentEncoding(withAllowedCharacters: .urlPathAllowed) ?? wanted.path
+        let target = wanted.query.isEmpty ? path : "\(path)?\(wanted.query)"
         var request = HTTPClientRequest(url: "\(options.tls == nil ? "http" : "https")://\(address)\(target)")
-        request.method = HTTPMethod(rawValue: method)
+        request.method = HTTPMethod(rawValue: wanted.method)
+        request.headers = wanted.headers
         if let credentials = options.credentials {
             try credentials.checkSending(to: address.host, isEncrypted: options.tls != nil)
             let field = credentials.authorization(passwordBytes: options.passwordBytes)
             request.headers.add(name: "Authorization", value: field)
         }
-        if let body {
-            request.headers.add(name: "Content-Type", value: "application/json")
-            request.body = .bytes(ByteBuffer(bytes: body))
-        }
+        request.body = wanted.body.map { .bytes($0) }
         // The library looks the name up again, within its time to connect.
         let begun = ContinuousClock.now
         _ = try? await HostNames.shared.addresses(of: address.host)
         let lookupTime = TimeAmount(.now - begun)
         var configuration = HTTPClient.Configuration(
-            timeout: .init(connect: Self.connectTimeout + lookupTime, read: Self.answerTimeout))
+            timeout: .init(connect: Self.connectTimeout + lookupTime, read: wanted.readTimeout))
         configuration.tlsConfiguration = options.tls?.configuration
         configuration.httpVersion = .http1Only
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
-            let response = try await client.execute(request, timeout: Self.answerTimeout + lookupTime)
-            let body = try await response.body.collect(upTo: Self.answerBytesMax)
-            return (response.status, Data(body.readableBytesView))
+            try await read(client.execute(request, timeout: Self.answerTimeout + lookupTime))
         }
     }
 }

@@ -18,14 +18,17 @@ enum RecordFormat: String, ExpressibleByArgument, CaseIterable {
     func write(_ record: IncomingRecord, of topic: String, to output: inout [UInt8]) {
         switch self {
         case .text: output += record.value ?? []
-        case .hex:
-            for byte in record.value ?? [] {
-                output.append(Self.digits[Int(byte >> 4)])
-                output.append(Self.digits[Int(byte & 15)])
-            }
+        case .hex: Self.appendHex(record.value ?? [], to: &output)
         case .json: output += Self.json(record, topic).readableBytesView
         }
         output.append(UInt8(ascii: "\n"))
+    }
+
+    static func appendHex(_ bytes: some Sequence<UInt8>, to output: inout [UInt8]) {
+        for byte in bytes {
+            output.append(digits[Int(byte >> 4)])
+            output.append(digits[Int(byte & 15)])
+        }
     }
 
     private static let digits = Array("0123456789abcdef".utf8)
