@@ -65,8 +65,16 @@ package struct HTTPBody {
         case .success(let value): document = value
         case .failure(let failure): document = try Self.decodeAndRead(body, after: failure, example: example)
         }
+        try self.init(document, named: "the body", known: known, example: example)
+        if let name = query?.names.first(where: { value($0) != nil }) {
+            throw HTTPProblem.badRequest("'\(name)' appears twice, in the query and in the body; give it once")
+        }
+    }
+
+    /// Reads a body, or an object inside it.
+    init(_ document: JSONValue, named name: String, known: [String], example: String) throws(HTTPProblem) {
         guard case .object(let fields) = document else {
-            throw HTTPProblem.badRequest("the body must be a JSON object, not \(document.kind); send \(example)")
+            throw HTTPProblem.badRequest("\(name) must be a JSON object, not \(document.kind); send \(example)")
         }
         self.fields = fields
         self.example = example
@@ -74,9 +82,6 @@ package struct HTTPBody {
             throw HTTPProblem.badRequest(
                 "the field \(TypedValue.quoted(unknown.name)) is not known here; "
                     + NearestName.hint(unknown.name, in: known))
-        }
-        if let name = query?.names.first(where: { value($0) != nil }) {
-            throw HTTPProblem.badRequest("'\(name)' appears twice, in the query and in the body; give it once")
         }
     }
 
@@ -170,6 +175,24 @@ package struct HTTPBody {
             words.append(String(decoding: bytes, as: UTF8.self))
         }
         return words
+    }
+
+    /// Returns the elements of an array; none if it is absent.
+    func elements(_ name: String) throws(HTTPProblem) -> [JSONValue] {
+        guard let value = value(name) else { return [] }
+        guard case .array(let items) = value else { throw wrong(name, value, expected: "an array") }
+        return items
+    }
+
+    /// Returns a string, a number, true or false as text; nil if the field is absent.
+    func scalar(_ name: String) throws(HTTPProblem) -> String? {
+        guard let value = value(name) else { return nil }
+        switch value {
+        case .string(let bytes): return String(decoding: bytes, as: UTF8.self)
+        case .number(let digits): return digits
+        case .bool(let isSet): return "\(isSet)"
+        case .null, .array, .object: throw wrong(name, value, expected: "a single value")
+        }
     }
 
     package func required(_ name: String) throws(HTTPProblem) -> String {

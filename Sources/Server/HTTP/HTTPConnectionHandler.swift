@@ -13,7 +13,7 @@ import ServerConfig
 struct HTTPBodyWanted: Sendable {}
 
 /// Sits between the HTTP/1 decoder and whatever handles requests. Lives on its connection's event loop.
-final class HTTPConnectionHandler: ChannelDuplexHandler {
+final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
@@ -69,6 +69,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     /// Completes when the socket has accepted the newest answer that kept the connection open.
     private var answerWritten: EventLoopFuture<Void>?
     private var isInputClosed = false
+    /// Whether the server has begun to shut down.
+    private(set) var isQuiescing: Bool = false
     private var drainedBytes = 0
     private var drainUntil = NIODeadline.distantFuture
     private var lastRead = NIODeadline.now()
@@ -137,6 +139,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is ChannelShouldQuiesceEvent { isQuiescing = true }
         if case ChannelEvent.inputClosed = event {
             isInputClosed = true
             if case .flushing = phase { return }

@@ -17,6 +17,10 @@ package struct HTTPProblem: HTTPResponseError {
     package var status: HTTPResponse.Status
     package var sentence: String
     var headers: HTTPFields = [:]
+    /// Names the problem for programs, where the status does not tell it from others.
+    var code: String?
+    /// With the code `compacted`, the oldest revision that is kept.
+    var floor: UInt64?
 
     package static func badRequest(_ sentence: String) -> HTTPProblem {
         HTTPProblem(status: .badRequest, sentence: sentence)
@@ -65,6 +69,8 @@ package struct HTTPProblem: HTTPResponseError {
         var body = JSONText()
         body.write("success", false)
         body.write("error", sentence)
+        if let code { body.write("code", code) }
+        if let floor { body.write("floor", floor) }
         return JSONAnswer(status: status, body: body.finished(), headers: headers)
     }
 

@@ -43,10 +43,17 @@ package struct HTTPRouteTable {
 
     /// Adds all routes of a path. A handler may throw `HTTPProblem`, `RequestError` or `AccessRefusal`.
     package func add(_ path: RouterPath, _ operation: OperationMetrics, _ routes: [Route]) {
+        add(path, counting: { _ in operation }, routes)
+    }
+
+    /// The same for a path whose requests count as different operations.
+    func add(
+        _ path: RouterPath, counting operation: @escaping @Sendable (Request) -> OperationMetrics, _ routes: [Route]
+    ) {
         for route in routes {
             for method in route.methods {
                 router.on(path, method: method) { [authenticator] request, context in
-                    try await operation.observe(request) {
+                    try await operation(request).observe(request) {
                         var context = context
                         context.caller = try await authenticator.admit(request, context, to: route.access)
                         do {
@@ -98,7 +105,8 @@ private struct UnknownRequest: RouterMiddleware {
         }
         throw HTTPProblem(
             status: .notFound,
-            sentence: "there is nothing at this path; try /get, /set, /put, /delete, /increment, /session, /status, "
-                + "/health, /healthz, /readyz, /metrics, /hash, /cluster, /cluster/members or /cluster/transfer")
+            sentence: "there is nothing at this path; try /v1/kv, /v1/watch, /v1/txn, /v1/leases, /get, /set, /put, "
+                + "/delete, /increment, /session, /status, /health, /healthz, /readyz, /metrics, /hash, /cluster, "
+                + "/cluster/members or /cluster/transfer")
     }
 }

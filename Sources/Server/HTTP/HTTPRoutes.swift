@@ -1,6 +1,7 @@
 // What each path of the HTTP front end does:
 //
 //   /get, /set, /put, /delete, /increment, /session: KeyRoute.swift
+//   /v1 and below: Keyspace/KeyspaceRoutes.swift
 //   GET       /status  /metrics
 //   GET       /healthz                         200 as long as the process can answer
 //   GET       /health                          200 while the node serves, 503 and the reason while it does not

@@ -13,8 +13,8 @@ package import StrataNode
 
 /// An HTTP listener over a store.
 package struct HTTPServer: Service {
-    /// The limit of open connections; more wait in the kernel's queue.
-    static let connectionsMax = 10_000
+    /// The limit of open connections; more wait in the kernel's queue. Watches can't take all of them.
+    static let connectionsMax = 30_000
     /// The idle time after which a connection is closed.
     static let idleSecondsMax: Int64 = 120
 
@@ -105,6 +105,9 @@ private struct HTTPConnections: ServerChildChannel {
             let pipeline = channel.pipeline.syncOperations
             let codec = try pipeline.handler(type: HTTP1ToHTTPServerCodec.self)
             let state = try pipeline.handler(type: HTTPConnectionStateHandler.self)
+            // A connection keeps its first buffer, also as an idle watch. The buffer grows with the requests.
+            try channel.syncOptions?.setOption(
+                .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 512, maximum: 65_536))
             try pipeline.addHandler(WriteCoalescer(), position: .first)
             try ConnectionMeter.install(on: channel, metrics)
             let connection = try gate.accept(channel, on: .http)

@@ -60,7 +60,7 @@ enum KeyRoute: CaseIterable {
     }
 
     private static let keyNames = ["key", "keyBase64"]
-    private static let sessionNames = ["client", "sequence", "acknowledged"]
+    static let sessionNames = ["client", "sequence", "acknowledged"]
     private static let getNames = keyNames + ["consistency", "maxStaleness"]
     private static let setNames = keyNames + ["value", "valueBase64"] + sessionNames
     private static let putNames = keyNames + ["val"] + sessionNames
@@ -113,19 +113,7 @@ enum KeyRoute: CaseIterable {
 
 extension KeyRoute {
     /// The key of a query; nil when it names none.
-    private static func key(in query: QueryParameters) throws(HTTPProblem) -> [UInt8]? {
-        switch (query.first("key"), query.first("keyBase64")) {
-        case (_?, _?): throw .badRequest("give 'key' or 'keyBase64', not both")
-        case (let key?, nil): return key
-        case (nil, let text?):
-            // An unescaped `+` in a query decodes to a space. Base64 has no spaces, so restore the `+`.
-            guard let key = Base64.decoded(text.map { $0 == UInt8(ascii: " ") ? UInt8(ascii: "+") : $0 }) else {
-                throw .badRequest("'keyBase64' is not base64")
-            }
-            return key
-        case (nil, nil): return nil
-        }
-    }
+    private static func key(in query: QueryParameters) throws(HTTPProblem) -> [UInt8]? { try query.bytes("key") }
 
     /// Reads the body, and the key from the query or the body. The body is optional if the query has the key.
     private static func key(
@@ -156,7 +144,7 @@ extension KeyRoute {
         return .get(key: found, try consistency(word, staleness))
     }
 
-    private static func consistency(_ word: String?, _ staleness: String?) throws(HTTPProblem) -> ReadConsistency {
+    static func consistency(_ word: String?, _ staleness: String?) throws(HTTPProblem) -> ReadConsistency {
         switch word {
         case "stale"?:
             guard let staleness else { return .stale }
@@ -197,10 +185,10 @@ extension KeyRoute {
         return .write(.increment(key: key, by: by), session: try session(query, body))
     }
 
-    private static func session(_ query: QueryParameters, _ body: HTTPBody) throws(HTTPProblem) -> WriteSequence? {
+    static func session(_ query: QueryParameters, _ body: HTTPBody?) throws(HTTPProblem) -> WriteSequence? {
         func field(_ name: String) throws(HTTPProblem) -> UInt64? {
             if let number = try query.number(name) { return number }
-            return try body.number(name)
+            return try body?.number(name)
         }
         switch (try field("client"), try field("sequence"), try field("acknowledged")) {
         case (nil, nil, nil): return nil
@@ -233,9 +221,10 @@ extension JSONAnswer {
             case .write(.increment, _): body.write("value", Int64(bitPattern: number))
             case .write: body.write("index", number)
             case .openSession: body.write("client", number)
-            case .closeSession, .get: break
+            case .closeSession, .get, .keyspace: break
             }
             self.init(status: .ok, body: body.finished())
+        case .keyspace: throw .unexpectedAnswer
         }
     }
 }

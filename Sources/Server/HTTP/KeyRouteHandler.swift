@@ -11,7 +11,7 @@ import ServerConfig
 import Tracing
 
 /// The handler in front of Hummingbird's task. It lives on its connection's event loop.
-final class KeyRouteHandler: ChannelDuplexHandler {
+final class KeyRouteHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPRequestPart
     typealias InboundOut = HTTPRequestPart
     typealias OutboundIn = HTTPResponsePart

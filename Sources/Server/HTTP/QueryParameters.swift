@@ -1,6 +1,7 @@
 // The parameters of a URL's query, as bytes, because a key may hold any byte (`%FF`). Percent escapes are decoded and
 // `+` is a space, as in HTML forms and Go servers (the WHATWG URL standard's urlencoded parser). A broken escape is an
 // error.
+import FrontEndKit
 import ServerConfig
 
 /// The decoded query of one request.
@@ -41,6 +42,21 @@ package struct QueryParameters {
     /// Returns a parameter as a string; nil if it is absent.
     func word(_ name: String) -> String? { first(name).map { String(decoding: $0, as: UTF8.self) } }
 
+    /// Returns the bytes of the parameter `name`, or of the base64 parameter `name` + `Base64`.
+    func bytes(_ name: String) throws(HTTPProblem) -> [UInt8]? {
+        switch (first(name), first(name + "Base64")) {
+        case (_?, _?): throw .badRequest("give '\(name)' or '\(name)Base64', not both")
+        case (let bytes?, nil): return bytes
+        case (nil, let text?):
+            // An unescaped `+` in a query decodes to a space. Base64 has no spaces, so restore the `+`.
+            guard let bytes = Base64.decoded(text.map { $0 == UInt8(ascii: " ") ? UInt8(ascii: "+") : $0 }) else {
+                throw .badRequest("'\(name)Base64' is not base64")
+            }
+            return bytes
+        case (nil, nil): return nil
+        }
+    }
+
     /// A parameter that is a number; nil when it isn't there.
     func number(_ name: String) throws(HTTPProblem) -> UInt64? {
         guard let text = word(name) else { return nil }
@@ -58,13 +74,14 @@ package struct QueryParameters {
     /// The names, in the order of the query.
     package var names: [String] { pairs.map { String(decoding: $0.name, as: UTF8.self) } }
 
-    private static func decoded(_ text: Substring.UTF8View) -> [UInt8]? {
+    /// Decodes percent escapes; nil if one is broken. In a path, `+` stands for itself.
+    static func decoded(_ text: Substring.UTF8View, isPath: Bool = false) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count)
         var iterator = text.makeIterator()
         while let byte = iterator.next() {
             switch byte {
-            case UInt8(ascii: "+"): bytes.append(UInt8(ascii: " "))
+            case UInt8(ascii: "+") where !isPath: bytes.append(UInt8(ascii: " "))
             case UInt8(ascii: "%"):
                 guard let high = iterator.next().flatMap(nibble), let low = iterator.next().flatMap(nibble) else {
                     return nil

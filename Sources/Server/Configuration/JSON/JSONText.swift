@@ -53,6 +53,23 @@ package struct JSONText {
         buffer.writeStaticString("]")
     }
 
+    /// Writes an object.
+    package mutating func write(_ name: StaticString, object: JSONText) {
+        writeName(name)
+        buffer.writeImmutableBuffer(object.finished())
+    }
+
+    /// Writes an array of strings.
+    package mutating func write(_ name: StaticString, strings: [String]) {
+        writeName(name)
+        buffer.writeStaticString("[")
+        for (place, var string) in strings.enumerated() {
+            if place > 0 { buffer.writeStaticString(",") }
+            string.withUTF8 { writeQuoted(UnsafeRawBufferPointer($0)) }
+        }
+        buffer.writeStaticString("]")
+    }
+
     /// Writes `"name":"text"` if the bytes are UTF-8, `"nameBase64":"…"` if they are not.
     package mutating func write(_ name: StaticString, bytes: [UInt8]) {
         guard String(validating: bytes, as: UTF8.self) != nil else {
