@@ -1,4 +1,4 @@
-// The lines that `Server produce` sends. Reading blocks, so it runs outside Swift's thread pool.
+// The lines of `Server produce` and the value of `Server set`. Reading blocks, so it runs outside Swift's thread pool.
 import Dispatch
 import Glibc
 import ServerConfig
@@ -57,6 +57,17 @@ package actor StandardInput {
                     "a line of \(name) has more than \(Self.lineBytesMax) bytes; send shorter records")
             }
             if !lines.isEmpty { return lines }
+        }
+        return nil
+    }
+
+    /// All bytes up to the end, as they are; nil if they are more than `bytesMax`.
+    func all(bytesMax: Int) async throws -> [UInt8]? {
+        var bytes: [UInt8] = []
+        while bytes.count <= bytesMax {
+            let received: [UInt8] = try await read()
+            if received.isEmpty { return bytes }
+            bytes += received
         }
         return nil
     }
