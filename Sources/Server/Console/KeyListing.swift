@@ -30,10 +30,12 @@ struct KeyListing {
         isOrdered = ordered != nil
         guard let ordered, grants.allows(.read, keysWithPrefix: prefix) else {
             guard KeyValueLimits.check(key: prefix) == nil, grants.allows(.read, .key(prefix)) else { return }
-            if let value = try store.get(prefix) { add(prefix, value) }
+            if let value = try store.get(prefix) { add(prefix, value, try KeyspaceState.read(from: store)) }
             return
         }
         var iterator = ordered.makeIterator(IteratorOptions(prefix: prefix))
+        // Read after the iterator is made, so that it knows the marker of every header that the iterator sees.
+        let state: KeyspaceState? = try KeyspaceState.read(from: ordered)
         try iterator.seek(start)
         let reserved = IteratorOptions(prefix: KeyValueLimits.reservedPrefix)
         while iterator.isValid {
@@ -46,12 +48,14 @@ struct KeyListing {
                 next = key
                 break
             }
-            add(key, [UInt8](iterator.value))
+            add(key, [UInt8](iterator.value), state)
             try iterator.next()
         }
     }
 
-    private mutating func add(_ key: [UInt8], _ value: [UInt8]) {
+    private mutating func add(_ key: [UInt8], _ stored: [UInt8], _ state: KeyspaceState?) {
+        // The buffer is read only during the call.
+        let value: [UInt8] = stored.withUnsafeBytes { state?.record(key: key, stored: $0).value } ?? stored
         let shown: RecordPreview.Excerpt = RecordPreview.Excerpt(value[...])
         var entry = JSONText()
         entry.write("key", bytes: key)

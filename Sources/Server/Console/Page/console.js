@@ -3,6 +3,7 @@
 const $ = selector => document.querySelector(selector);
 const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP', kafka: 'Kafka'};
 const SAMPLES_MAX = 120, CHANGES_MAX = 50, ROWS_MAX = 200, SILENCE_MS_MAX = 6000, CALL_MS_MAX = 15000;
+const WATCH_SILENCE_MS_MAX = 35000, EXCERPT_MAX = 256;
 const emptyState = () =>
   ({samples: [], totals: new Map(), changes: [], keyChanges: [], lists: {}, problems: {}, prefix: '', pages: []});
 let state = emptyState();
@@ -214,16 +215,31 @@ function groupsView() {
     'There is no consumer group that you may see.');
 }
 
+// The key of a record, as the fields of a request.
+const keyOf = ({key, keyBase64}) => ({key, keyBase64});
+const bytesIn = ({value, valueBase64}) =>
+  value != null ? new TextEncoder().encode(value) : Uint8Array.from(atob(valueBase64), byte => byte.charCodeAt(0));
+function shortened(record) {
+  const field = ['value', 'valueBase64'].find(name => name in record);
+  return field && excerptOf({[field]: record[field].slice(0, EXCERPT_MAX)}, 'value',
+    record.isCut || record[field].length > EXCERPT_MAX);
+}
+
 function keysView() {
-  const list = state.lists.keys;
+  const list = state.lists.keys, mayChange = may('write', 'key') && list?.revision != null;
+  const controls = record => box('span.tools', button('Edit', 'editKey', JSON.stringify(keyOf(record)), 'link'),
+    button('Delete', 'deleteKey', JSON.stringify(keyOf(record)), 'link'));
   return [
-    $('#search').watch.checked && table('Watched changes', 'This page of keys is compared once a second.',
-      ['Time', 'Change', 'Key', 'Value'], state.keyChanges.map(([time, change, entry]) =>
-        [time, badge(change), bytesOf(entry, 'key'), bytesOf(entry, 'value')]), 'No key has changed yet.'),
-    table('Keys', list?.isOrdered === false ? 'The hash log keeps no order: enter a whole key.'
-      : 'As this node has applied them; the leader may be ahead.', ['Key', 'Value', '#Size'],
-      state.problems.keys && !list ? [] : list?.keys.map(entry =>
-        [bytesOf(entry, 'key'), [bytesOf(entry, 'value'), entry.isCut && '…'], size(entry.bytes)]),
+    $('#search').watch.checked && table('Watched changes', state.watch?.problem ?? 'The newest come first.',
+      ['Time', 'Change', 'Key', 'Value', '#Revision'], state.keyChanges.map(([time, change]) => [clock(time), ...change
+        ? [badge(change.type === 'put' ? 'written' : 'deleted'), bytesOf(change, 'key'), shortened(change),
+          count(change.modRevision)] : [badge('changes were missed', 'warning')]]), 'No key has changed yet.'),
+    table('Keys', list?.note ?? 'As this node has applied them; the leader may be ahead.',
+      ['Key', 'Value', '#Size', '#Revision', 'Expires (UTC)', ...mayChange ? ['Change'] : []],
+      state.problems.keys && !list ? [] : list?.records.map(record =>
+        [bytesOf(record, 'key'), shortened(record), size(record.bytes), count(record.modRevision),
+          record.expires != null ? moment(record.expires) : record.lease ? `with lease ${record.lease}` : '–',
+          ...mayChange ? [controls(record)] : []]),
       'No keys to show.'),
     box('div.tools', state.pages.length > 0 && button('Previous page', 'page'),
       list?.next && button('Next page', 'page', list.next))];
@@ -240,15 +256,15 @@ const nodeView = () => [
     state.lists.node?.reports.map(name => [button(name, 'report', name, 'link')]),
     'There are none. Start the node with --console-reports and a folder of reports.')];
 
-// A live view needs the event stream. `path` names the list that a view reads while it is open.
+// A live view needs the event stream. `list` reads what a view shows while it is open.
 const query = encodeURIComponent;
 const VIEWS = {
   overview: {draw: overviewView, isLive: true},
   members: {draw: membersView, isLive: true},
-  topics: {draw: topicsView, path: () => `/console/topics?topic=${query(state.topic ?? '')}`},
-  groups: {draw: groupsView, path: () => '/console/groups'},
-  keys: {draw: keysView, path: () => `/console/keys?prefix=${query(state.prefix)}&from=${query(state.pages[0] ?? '')}`},
-  node: {draw: nodeView, isLive: true, path: () => '/console/reports'},
+  topics: {draw: topicsView, list: () => read(`/console/topics?topic=${query(state.topic ?? '')}`)},
+  groups: {draw: groupsView, list: () => read('/console/groups')},
+  keys: {draw: keysView, list: readKeys},
+  node: {draw: nodeView, isLive: true, list: () => read('/console/reports')},
 };
 const isOffered = name => Object.hasOwn(VIEWS, name) && (!VIEWS[name].isLive || may('read', 'cluster'));
 const viewName = () => [location.hash.slice(1), 'overview', 'topics'].find(isOffered);
@@ -271,6 +287,7 @@ function draw() {
   show('#link', state.isPaused ? badge('Paused', 'warning') : lost ? badge('Reconnecting', 'critical')
     : live && badge(`Live from ${live.node}`, 'good'));
   show('#actions', name === 'topics' && may('manage', 'topic') && button('Create topic', 'createTopic', '', 'primary'),
+    name === 'keys' && may('write', 'key') && button('Add key', 'addKey', '', 'primary'),
     ['overview', 'members'].includes(name) && may('manage', 'cluster') && state.cluster
       && [button('Move leaders', 'moveLeaders'), button('Add member', 'addMember', '', 'primary')]);
   show('#alerts',
@@ -286,15 +303,16 @@ function draw() {
 const sleep = ms => new Promise(resume => setTimeout(resume, ms));
 const reason = error => error.status ? error.message : 'the node does not answer';
 
-async function call(path, body, signal = AbortSignal.timeout(CALL_MS_MAX)) {
-  const session = state, headers = session.authorization ? {authorization: session.authorization} : {};
+async function call(path, body, signal = AbortSignal.timeout(CALL_MS_MAX), headers = {}) {
+  const session = state;
+  if (session.authorization) headers.authorization = session.authorization;
   if (body) headers['content-type'] = 'application/json';
   const response = await fetch(path,
     {method: body ? 'POST' : 'GET', body: body && JSON.stringify(body), headers, signal, cache: 'no-store'});
   if (response.ok) return response;
-  const {error = `the node answers ${response.status}`} = await response.json().catch(() => ({}));
+  const {error = `the node answers ${response.status}`, code} = await response.json().catch(() => ({}));
   if (response.status === 401 && session === state && session.caller) signOut('Your credentials are no longer valid.');
-  throw Object.assign(new Error(error), {status: response.status});
+  throw Object.assign(new Error(error), {status: response.status, code});
 }
 const read = async path => (await call(path)).json();
 
@@ -343,23 +361,27 @@ function noteChanges(before, now, time) {
   state.changes = [...news.map(text => [clock(time), text]), ...state.changes].slice(0, CHANGES_MAX);
 }
 
-// EventSource can't send an authorization header, so fetch reads the stream.
-async function readEvents(session) {
-  const stream = session.stream = new AbortController();
+// Yields server-sent events, each as an object of its fields. EventSource can't send an authorization header.
+async function* eventsOf(path, stream, silenceMs, headers) {
   let timer = setTimeout(() => stream.abort(), CALL_MS_MAX), rest = '';
-  const response = await call('/console/events', null, stream.signal);
+  const response = await call(path, null, stream.signal, headers);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  for (let chunk; !(chunk = await reader.read()).done && session === state;) {
+  for (let chunk; !(chunk = await reader.read()).done;) {
     clearTimeout(timer);
-    timer = setTimeout(() => stream.abort(), SILENCE_MS_MAX);
+    timer = setTimeout(() => stream.abort(), silenceMs);
     const events = (rest + chunk.value).split('\n\n');
     rest = events.pop();
-    for (const event of events) {
-      const live = JSON.parse(event.slice('data: '.length));
-      addSample(live);
-      if (state.cluster && live.cluster) noteChanges(state.cluster, live.cluster, live.time);
-      Object.assign(state, {live, cluster: live.cluster ?? state.cluster, lost: null});
-    }
+    for (const event of events) yield Object.fromEntries(event.split('\n').map(line => line.split(/: (.*)/s, 2)));
+  }
+}
+
+async function readEvents(session) {
+  for await (const {data} of eventsOf('/console/events', session.stream = new AbortController(), SILENCE_MS_MAX)) {
+    if (session !== state) return;
+    const live = JSON.parse(data);
+    addSample(live);
+    if (state.cluster && live.cluster) noteChanges(state.cluster, live.cluster, live.time);
+    Object.assign(state, {live, cluster: live.cluster ?? state.cluster, lost: null});
     // A fault in drawing must not look like a lost connection.
     if (!state.isPaused) queueMicrotask(draw);
   }
@@ -377,34 +399,84 @@ async function follow(session) {
   }
 }
 
-function noteKeyChanges(before, now) {
-  const byKey = list => new Map(list.keys.map(entry => [JSON.stringify([entry.key, entry.keyBase64]), entry]));
-  const old = byKey(before), current = byKey(now), time = clock(Date.now());
-  const note = (change, entry) => state.keyChanges.unshift([time, change, entry]);
-  // On a full page a key may also have moved to the next page, or from it.
-  for (const [key, entry] of current) {
-    if (!old.has(key)) note(before.next ? 'entered the page' : 'created', entry);
-    else if (old.get(key).digest !== entry.digest) note('changed', entry);
+// Reads the open page of keys. `range` names its keys for a watch.
+async function readKeys() {
+  const {prefix} = state, cursor = query(state.pages[0] ?? '');
+  // After a change of its own, the page must not show the state before it.
+  const consistency = state.hasWritten ? 'linearizable' : 'stale';
+  const sized = (page, rest) =>
+    ({...page, records: page.records.map(record => ({...record, bytes: bytesIn(record).length})), ...rest});
+  state.hasWritten = false;
+  try {
+    const range = `prefix=${query(prefix)}`;
+    return sized(await read(`/v1/kv?${range}&cursor=${cursor}&consistency=${consistency}`), {range});
+  } catch (error) {
+    if (error.code === 'needsOrder' || error.status === 403 && prefix) {
+      const body = {then: prefix ? [{op: 'get', key: prefix}] : []}, isDenied = error.status === 403;
+      const {revision, results} = await (await call(`/v1/txn?consistency=${consistency}`, body)).json();
+      return sized(results[0] ?? {records: []}, {revision, range: `${isDenied ? 'key' : 'prefix'}=${query(prefix)}`,
+        note: `${isDenied ? 'You may not list this prefix' : 'The hash log keeps no order'}: enter a whole key.`});
+    }
+    if (error.status !== 400 && error.status !== 503) throw error;
+    // Revisions need a cluster that is upgraded, and at times a majority.
+    const {keys, next} = await read(`/console/keys?prefix=${query(prefix)}&from=${cursor}`);
+    return {records: keys, next, note: `As this node has them, without revisions: ${error.message}.`};
   }
-  for (const [key, entry] of old) if (!current.has(key)) note(now.next ? 'left the page' : 'deleted', entry);
-  state.keyChanges.splice(CHANGES_MAX);
+}
+
+// Lists the changes behind `watch.id`, and resumes there if the stream breaks.
+async function followKeys(watch) {
+  for (; state.watch === watch; await sleep(1000)) {
+    try {
+      const events = eventsOf(`/v1/watch?${watch.range}&consistency=stale`, watch.stream = new AbortController(),
+        WATCH_SILENCE_MS_MAX, watch.id ? {'last-event-id': watch.id} : {});
+      for await (const {event, id, data} of events) {
+        const change = JSON.parse(data);
+        if (state.watch !== watch) return;
+        if (event === 'end') throw Object.assign(new Error(change.error), {status: 503, code: change.code});
+        if (change.type) {
+          state.keyChanges.unshift([Date.now(), change]);
+          state.keyChanges.splice(CHANGES_MAX);
+        }
+        Object.assign(watch, {id, problem: null, hasNews: watch.hasNews || event !== 'progress'});
+      }
+    } catch (error) {
+      if (error.code === 'compacted' && state.watch === watch) {
+        watch.id = null;
+        state.keyChanges.unshift([Date.now(), null]);
+      }
+      watch.problem = `The watch is interrupted: ${reason(error)}.`;
+      draw();
+    }
+  }
+}
+
+// Watches the keys of a list from its revision on; without a list, ends the watch.
+function watchKeys(list) {
+  if (state.watch?.range === list?.range) return;
+  state.watch?.stream.abort();
+  state.watch = list?.range && {range: list.range, id: String(list.revision)};
+  if (state.watch) followKeys(state.watch);
 }
 
 // Reads the open view's list, and plans the next reading. A later call replaces an earlier one.
 async function refresh() {
   if (!state.caller) return;
-  const name = viewName(), path = VIEWS[name].path?.(), turn = state.turn = {};
+  const name = viewName(), turn = state.turn = {}, isWatched = name === 'keys' && $('#search').watch.checked;
+  if (!isWatched) watchKeys(null);
   draw();
-  while (path && state.turn === turn) {
-    const [list, problem] = await read(path).then(found => [found], error => [null, reason(error)]);
+  while (VIEWS[name].list && state.turn === turn) {
+    if (state.watch) state.watch.hasNews = false;
+    const [list, problem] = await VIEWS[name].list().then(found => [found], error => [null, reason(error)]);
     if (state.turn !== turn) return;
-    const isWatched = name === 'keys' && $('#search').watch.checked;
-    if (list && isWatched && state.lists.keys) noteKeyChanges(state.lists.keys, list);
+    if (list?.range && isWatched) watchKeys(list);
     if (list) state.lists[name] = list;
     state.problems[name] = problem;
     draw();
     if (name === 'node' ? list : name === 'keys' && !isWatched) return;
-    do await sleep(isWatched ? 1000 : 2000); while (state.turn === turn && (state.isPaused || document.hidden));
+    const isCurrent = () => list?.range && !state.watch?.hasNews;
+    do await sleep(list?.range ? 500 : 2000);
+    while (state.turn === turn && (state.isPaused || document.hidden || isCurrent()));
   }
 }
 
@@ -418,7 +490,11 @@ async function listRecords(partition) {
 }
 
 function listKeys(prefix, pages) {
-  Object.assign(state, {prefix, pages, keyChanges: []});
+  if (prefix !== state.prefix) {
+    watchKeys(null);
+    state.keyChanges = [];
+  }
+  Object.assign(state, {prefix, pages});
   state.lists.keys = state.problems.keys = null;
   refresh();
 }
@@ -446,6 +522,7 @@ async function signIn(authorization) {
 
 function signOut(why) {
   state.stream?.abort();
+  watchKeys(null);
   state = emptyState();
   ACTIONS.close();
   draw();
@@ -486,6 +563,29 @@ function confirmChange(question, effect, fields, send) {
   $('#change').showModal();
 }
 
+// Changes a key only if it still has the revision that the person saw; 0 stands for no key.
+async function changeKey(key, modRevision, step) {
+  const body = {if: [{...key, modRevision}], then: [{...key, ...step}]};
+  const {succeeded, revision} = await (await call('/v1/txn', body)).json();
+  state.hasWritten = true;
+  if (succeeded) return `the change has the revision ${revision}.`;
+  refresh();
+  throw Object.assign(new Error(modRevision ? 'The key was changed meanwhile; nothing was written. Open it again.'
+    : 'This key exists; nothing was written.'), {status: 412});
+}
+
+// A text area turns a carriage return into a line feed, so such a value is edited as base64.
+function valueFields(record) {
+  const isText = record.value != null && !record.value.includes('\r');
+  const area = element('textarea', {name: isText ? 'value' : 'valueBase64', rows: 6, spellcheck: false});
+  area.value = isText ? record.value : btoa(Array.from(bytesIn(record), byte => String.fromCharCode(byte)).join(''));
+  return [box('label', isText ? 'Value' : 'Value, as base64', area),
+    box('label', 'Time to live: such as 30s or 2h; keep; empty for none',
+      element('input', {name: 'ttl', value: record.expires == null ? '' : 'keep', autocomplete: 'off'}))];
+}
+const putOf = ({value, valueBase64, ttl}) => ({op: 'put', value, valueBase64, ttl: ttl.trim() || undefined});
+const recordOf = name => state.lists.keys.records.find(record => JSON.stringify(keyOf(record)) === name);
+
 // A link can't carry credentials, so the page fetches the report and shows it in a frame that runs no script. The frame
 // inherits the page's policy, which refuses inline styles; they are therefore applied through the object model.
 async function openReport(name) {
@@ -521,6 +621,19 @@ const ACTIONS = {
     const {dataset} = document.documentElement;
     const isDark = dataset.theme ? dataset.theme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
     dataset.theme = isDark ? 'light' : 'dark';
+  },
+  addKey: () => confirmChange('Add a key?', 'A key that exists stays as it is.',
+    [field('Key', 'key', {value: state.prefix, autocomplete: 'off'}), ...valueFields({value: ''})],
+    form => changeKey({key: form.key}, 0, putOf(form))),
+  editKey(name) {
+    const record = recordOf(name);
+    confirmChange('Change this key?', bytesOf(record, 'key'), valueFields(record),
+      form => changeKey(keyOf(record), record.modRevision, {...putOf(form), lease: record.lease}));
+  },
+  deleteKey(name) {
+    const record = recordOf(name);
+    confirmChange('Delete this key?', bytesOf(record, 'key'), [],
+      () => changeKey(keyOf(record), record.modRevision, {op: 'delete'}));
   },
   addMember: () => confirmChange('Add a member?',
     'Start the new node with --join first. It receives a copy of the data, and a voter changes the majority.',
