@@ -19,15 +19,16 @@ def free_ports(count: int) -> list[int]:
 class Node:
     """One node on loopback, with its files below `folder`."""
 
-    def __init__(self, server: pathlib.Path, folder: pathlib.Path) -> None:
-        self.server, self.folder = server, folder
+    def __init__(self, server: pathlib.Path, folder: pathlib.Path, *options: str) -> None:
+        self.server, self.folder, self.options, self.pid = server, folder, options, 0
         self.grpc, self.http, self.resp = free_ports(3)
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
         words = ["--data", "data", "--address", f":{self.grpc}", "--http", f":{self.http}", "--resp", f":{self.resp}"]
         with open(self.folder / "log", "wb") as log:
-            process = subprocess.Popen([str(self.server), *words], cwd=self.folder, stdout=log, stderr=log)
+            process = subprocess.Popen([self.server, *words, *self.options], cwd=self.folder, stdout=log, stderr=log)
+        self.pid = process.pid
         try:
             self.wait_until_ready(process)
             yield
