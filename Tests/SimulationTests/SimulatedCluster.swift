@@ -53,6 +53,16 @@ final class WorldClock: Sendable {
     let now = Atomic<UInt64>(0)
 }
 
+/// A node's Unix time, which may be wrong.
+final class SimulatedWallClock: Sendable {
+    let offsetMilliseconds = Atomic<Int64>(0)
+
+    func milliseconds(at world: WorldClock) -> Int64 {
+        1_800_000_000_000 + Int64(world.now.load(ordering: .relaxed) / 1_000_000)
+            + offsetMilliseconds.load(ordering: .relaxed)
+    }
+}
+
 final class SimulatedNode: HostEnvironment {
     /// The node's identity. Only the address may change at a restart.
     var member: Member
@@ -93,6 +103,7 @@ final class SimulatedNode: HostEnvironment {
     private var storageSince: UInt64?
     /// The world's time, for code outside the host's thread.
     private let clock = WorldClock()
+    private let wallClock = SimulatedWallClock()
     /// Counts scheduled turns; only the newest one is run.
     private var schedule = 0
 
@@ -106,6 +117,11 @@ final class SimulatedNode: HostEnvironment {
     var isUp: Bool { node != nil }
     var counters: HostCounters? { inbox?.counters }
     var diagnostics: Diagnostics? { inbox?.diagnostics }
+
+    /// Sets the node's Unix time ahead of the true one, or behind it.
+    func setWallClock(aheadMilliseconds: Int64) {
+        wallClock.offsetMilliseconds.store(aheadMilliseconds, ordering: .relaxed)
+    }
 
     var stateHash: NodeStateHash? {
         guard let node, let inbox else { return nil }
@@ -137,6 +153,8 @@ final class SimulatedNode: HostEnvironment {
         options.settings.featureLevel = cluster.featureLevel
         if let snapshots = cluster.snapshots { options.settings.snapshots = snapshots }
         options.expectsRegistry = hasRun
+        options.history = cluster.history
+        options.wallClock = { [wallClock, world = cluster.world.clock] in wallClock.milliseconds(at: world) }
         clock.now.store(cluster.world.now, ordering: .relaxed)
         node = try Node(
             cluster: formed, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
@@ -150,6 +168,20 @@ final class SimulatedNode: HostEnvironment {
             other.post(.run { $0.noteSupport(of: own, level: level) }, lane: .control)
         }
         scheduleTurn(after: 0)
+        if cluster.runsKeyUpkeep { scheduleKeyUpkeep(after: 0) }
+    }
+
+    /// Stands in for the thread that ends keys and leases, and for those that serve watches while the host sleeps.
+    private func scheduleKeyUpkeep(after delay: UInt64) {
+        let epoch = epoch
+        cluster.world.after(delay) { [weak self] in
+            guard let self, epoch == self.epoch, let keeper = node?.keyUpkeep else { return }
+            let now = cluster.world.now
+            guard now >= pausedUntil else { return scheduleKeyUpkeep(after: pausedUntil - now) }
+            clock.now.store(now, ordering: .relaxed)
+            for work in executor.takeAll() { work() }
+            scheduleKeyUpkeep(after: keeper.poll())
+        }
     }
 
     /// Simulates a power loss, which loses memory and unsynced sectors.
@@ -379,11 +411,16 @@ final class SimulatedCluster {
     let featureLevel: UInt32
     /// The partitions that a node may hold; nil: no bound.
     let partitionsMax: Int?
+    /// Whether the nodes end keys and leases when their time is over.
+    let runsKeyUpkeep: Bool
+    /// The nodes' setting, from their next start on.
+    var history: Bool?
 
     init(
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
-        featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil
+        featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false
     ) throws {
+        self.runsKeyUpkeep = runsKeyUpkeep
         self.partitionsMax = partitionsMax
         self.featureLevel = featureLevel
         self.leaseReads = leaseReads

@@ -1,6 +1,7 @@
 // A world with one seed: a virtual clock, a queue of events, and a generator. Two events at one time happen in the
 // order in which they were scheduled, so that the same seed is the same run. Nothing in it knows real time.
 import Base
+import Synchronization
 
 extension SeededRandom {
     mutating func chance(_ probability: Double) -> Bool { Double.random(in: 0..<1, using: &self) < probability }
@@ -13,7 +14,11 @@ final class SimulatedWorld {
         var body: () -> Void
     }
 
-    private(set) var now: UInt64 = 1_000_000_000
+    private(set) var now: UInt64 = 1_000_000_000 {
+        didSet { clock.now.store(now, ordering: .relaxed) }
+    }
+    /// The time, for sendable closures.
+    let clock = WorldClock()
     var random: SeededRandom
     /// Hash over what happened, to compare two runs of one seed.
     private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
@@ -24,6 +29,7 @@ final class SimulatedWorld {
 
     init(seed: UInt64) {
         random = SeededRandom(seed: seed)
+        clock.now.store(now, ordering: .relaxed)
     }
 
     func note(_ values: UInt64...) {
