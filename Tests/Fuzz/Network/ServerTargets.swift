@@ -100,6 +100,8 @@ private let inlineLines = [
     "SET key \"a b\\n\\x41\"", "ECHO 'it\\'s'", "GET  key\r", "INCRBY n -5", "\"\" '' \"\\\"\"", "CONFIG GET *",
 ]
 private let respCommands: [[String]] = [
+    ["MULTI"], ["EXEC"], ["WATCH", "k"], ["SET", "k", "1", "NX", "EX", "9"], ["GETRANGE", "k", "-1", "1"],
+    ["SCAN", "0", "MATCH", "k[a-c]*", "COUNT", "9"], ["EXPIRE", "k", "1", "GT"], ["COMMAND", "GETKEYS", "DEL", "k"],
     ["SET", "k", "1"], ["GET", "k"], ["DEL", "k", "l", "k"], ["INCRBY", "k", "-9223372036854775808"],
     ["DECRBY", "k", "5"], ["HELLO", "3", "AUTH", "default", "x", "SETNAME", "app"],
     ["CLIENT", "SETINFO", "lib-name", "x"],
@@ -147,8 +149,38 @@ private func parse(_ chunks: [[UInt8]]) -> (commands: [[[UInt8]]], error: RESPPr
 
 /// A store that answers at once, so that everything happens on this thread.
 final class NoStore: KeyValueBatchService {
-    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {
-        for (place, run) in runs.enumerated() { completion(place, .success(run.payload.count % 2 == 0 ? 1 : .max)) }
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
+        for (place, run) in runs.enumerated() {
+            let each = Array(
+                repeating: CommandAnswer(result: .success(1), bytes: Self.answer.encoded), count: run.count)
+            completion(
+                place, .success(run.isAnsweredEach ? .each(each) : .first(run.payload.count % 2 == 0 ? 1 : .max)))
+        }
+    }
+
+    private static let answer = KeyspaceAnswer(revision: 1, now: 1, outcome: .refused(.needsOrder))
+
+    var watches: WatchHub? { nil }
+
+    func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
+        request.problem.map { KeyspaceAnswer(revision: 1, now: 1, outcome: .refused($0)) }
+    }
+
+    func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? { request.needsOrder ? nil : Self.answer }
+
+    func read(_: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void) {
+        completion(.success(Self.answer))
+    }
+
+    func perform(
+        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        completion(.success(Self.answer))
+    }
+
+    func prepareWatch(_: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+        completion(.success(()))
     }
 
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { consistency == .stale }
@@ -186,8 +218,9 @@ private func talk(_ mutator: inout Mutator) throws {
     let loop = EmbeddedEventLoop()
     let channel = EmbeddedChannel(loop: loop)
     let connection = RESPConnection(
-        requests: RequestLayer { .success(NoStore()) }.requests(on: loop), status: NoNode(), id: 1,
-        operations: RESPOperations(RequestMetrics()), authenticator: .off)
+        requests: RequestLayer { .success(NoStore()) }.requests(on: loop),
+        information: RESPInformation(node: NoNode(), metrics: RequestMetrics(), connectionsMax: 1),
+        cursors: RESPCursors(), id: 1, operations: RESPOperations(RequestMetrics()), authenticator: .off)
     try channel.pipeline.syncOperations.addHandler(connection)
     try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     for chunk in cut(bytes, &mutator) where channel.isActive {

@@ -18,10 +18,10 @@ import Testing
 @testable import GRPCFrontEnd
 
 /// Every key has a value of 1 MiB, at once. Writes are never answered.
-private final class LargeValues: KeyValueBatchService {
+private final class LargeValues: PlainKeysOnly {
     static let value = [UInt8](repeating: 7, count: 1 << 20)
 
-    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {}
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {}
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { true }
     func confirm(_: ReadConsistency, reads: Int, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
     }

@@ -13,9 +13,9 @@ import Testing
 @testable import KeyValue
 
 /// A key is its own value. Keys that begin with `disk` are not in memory.
-private final class HeldStore: KeyValueBatchService {
+private final class HeldStore: PlainKeysOnly {
     struct State {
-        var proposals: [(runs: [WriteRun], done: @Sendable (Int, Result<UInt64, RequestError>) -> Void)] = []
+        var proposals: [(runs: [WriteRun], done: @Sendable (Int, Result<RunAnswer, RequestError>) -> Void)] = []
         var confirmations: [(reads: Int, done: @Sendable (Result<Void, RequestError>) -> Void)] = []
         var diskTasks: [(keys: [[UInt8]], done: @Sendable ([Result<[UInt8]?, RequestError>]) -> Void)] = []
         var valuesRead = 0
@@ -25,7 +25,7 @@ private final class HeldStore: KeyValueBatchService {
     let state = Mutex(State())
     var seen: State { state.withLock { $0 } }
 
-    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
         state.withLock { $0.proposals.append((runs, completion)) }
     }
 
@@ -67,6 +67,7 @@ private final class Client: KeyClient {
             switch answer {
             case .number(let number): "\(number)"
             case .value(let value): value.map { String(decoding: $0, as: UTF8.self) } ?? "none"
+            case .keyspace: "keyspace"
             case .failed(.unknown, _): "unknown"
             case .failed(.invalid, _): "invalid"
             case .failed: "unavailable"
@@ -113,7 +114,7 @@ private final class Client: KeyClient {
         let proposal = try #require(run.store.seen.proposals.first)
         #expect(proposal.runs.count == 1)
         #expect(try WriteBatch(validating: proposal.runs[0].payload).map(\.key) == [[97], [98], [99]])
-        proposal.done(0, .success(7))
+        proposal.done(0, .success(.first(7)))
         run.finish()
         #expect(one.answers == [0: "7", 1: "invalid", 2: "8"] && other.answers == [0: "9"])
         #expect(one.sends == 1 && other.sends == 1)
@@ -130,7 +131,9 @@ private final class Client: KeyClient {
         let proposal = try #require(run.store.seen.proposals.first)
         #expect(proposal.runs.map(\.count) == [2, 2, 1, 1])
         let full = Result<UInt64, RequestError>.failure(.unavailable("the disk is nearly full"))
-        for (place, result) in [full, .success(4), .success(40), full].enumerated() { proposal.done(place, result) }
+        for (place, result) in [full, .success(4), .success(40), full].enumerated() {
+            proposal.done(place, result.map(RunAnswer.first))
+        }
         run.finish()
         #expect((0..<6).map { client.answers[$0] } == ["unavailable", "unavailable", "4", "5", "40", "unavailable"])
     }
@@ -223,7 +226,7 @@ private final class Client: KeyClient {
         run.submit(Self.get("a"), client, 2, timeout: 0)
         run.loop.advanceTime(by: .milliseconds(PendingRequests.sweepMilliseconds))
         #expect(client.answers == [0: "unknown", 2: "unavailable"])
-        run.store.seen.proposals.first?.done(0, .success(1))
+        run.store.seen.proposals.first?.done(0, .success(.first(1)))
         run.store.seen.confirmations.first?.done(.success(()))
         run.finish()
         #expect(client.answers == [0: "unknown", 1: "2", 2: "unavailable"])

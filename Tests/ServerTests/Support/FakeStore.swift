@@ -10,9 +10,32 @@ import Synchronization
 @testable import FrontEndKit
 @testable import KeyValue
 
+/// A store that has no revisions, and refuses what needs them.
+protocol PlainKeysOnly: KeyValueBatchService {}
+
+extension PlainKeysOnly {
+    var watches: WatchHub? { nil }
+    func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
+        KeyspaceAnswer(revision: 0, now: 0, outcome: .refused(request.problem ?? .invalid("this store is a fake")))
+    }
+    func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? { refusal(of: request) }
+    func read(_: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void) {
+        completion(.failure(.unavailable("this store is a fake")))
+    }
+    func prepareWatch(_: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+        completion(.success(()))
+    }
+    func perform(
+        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        read(request, completion: completion)
+    }
+}
+
 /// An in-memory store. Writes are applied in the order of the calls; reads run beside them. Keys that begin with
 /// `disk`, and those with a fault, are not "in memory".
-final class FakeStore: KeyValueBatchService {
+final class FakeStore: PlainKeysOnly {
     private struct State {
         var values: [[UInt8]: [UInt8]] = [:]
         var revision: UInt64 = 0
@@ -78,12 +101,13 @@ final class FakeStore: KeyValueBatchService {
     /// The session sequence numbers of the writes received.
     var sequences: [WriteSequence] { state.withLock { $0.sequences } }
 
-    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void) {
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
         for (place, run) in runs.enumerated() {
             submit(run.count, on: writes, after: writeMilliseconds) {
-                completion(
-                    place,
-                    self.state.withLock { state in Result { () throws(RequestError) in try Self.apply(run, &state) } })
+                let first = self.state.withLock { state in
+                    Result { () throws(RequestError) in try Self.apply(run, &state) }
+                }
+                completion(place, first.map(RunAnswer.first))
             }
         }
     }
@@ -99,6 +123,7 @@ final class FakeStore: KeyValueBatchService {
         switch command.action {
         case .openSession, .openOwnedSession: return 77
         case .closeSession: return 0
+        case .request, .expiringWrite, .upkeep: throw .unavailable("this store is a fake")
         case .write(let batch):
             try check(batch.map(\.key))
             for write in batch { state.values[write.key] = write.kind == .put ? write.value : nil }
