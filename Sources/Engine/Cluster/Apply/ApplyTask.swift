@@ -22,7 +22,7 @@ public struct ApplyTask: @unchecked Sendable {
             for entry in entries {
                 let result = try machine.apply(entry)
                 outcome.applied.append(
-                    AppliedEntry(index: entry.index, term: entry.term, result: result, answers: machine.answers))
+                    AppliedEntry(entry, result: result, of: machine))
             }
         } catch {
             outcome.failure = error
@@ -50,4 +50,15 @@ struct AppliedEntry: Sendable {
     var result: Result<UInt64, RequestError>
     /// See ``StateMachine/answers``.
     var answers: [Result<UInt64, RequestError>]
+    /// See ``StateMachine/answerBytes``.
+    var answerBytes: [[UInt8]] = []
+}
+
+extension AppliedEntry {
+    /// The entry that `machine` has just applied.
+    init(_ entry: CommittedEntry, result: Result<UInt64, RequestError>, of machine: any StateMachine) {
+        self.init(
+            index: entry.index, term: entry.term, result: result, answers: machine.answers,
+            answerBytes: machine.answerBytes)
+    }
 }

@@ -118,6 +118,9 @@ public protocol StateMachine: AnyObject {
     /// plus the position.
     var answers: [Result<UInt64, RequestError>] { get }
 
+    /// The bytes that belong to each of ``answers``, by position. An answer past the end of this list has none.
+    var answerBytes: [[UInt8]] { get }
+
     /// Receives a committed entry of another frame kind, such as a no-op or a membership change. The default calls
     /// ``advance(to:)``.
     func observe(_ entry: CommittedEntry)
@@ -200,6 +203,8 @@ extension StateMachine {
     public func recordCount(of payload: [UInt8]) -> UInt32 { 0 }
     /// By default, the answers follow from the entry's result.
     public var answers: [Result<UInt64, RequestError>] { [] }
+    /// By default, answers have no bytes.
+    public var answerBytes: [[UInt8]] { [] }
     /// By default, only advances the machine's position.
     public func observe(_ entry: CommittedEntry) { advance(to: entry.header) }
     /// Does nothing by default.

@@ -58,7 +58,7 @@ extension Group {
         }
         let result = try machine.apply(entry)
         applier.advance(to: entry.index)
-        answer(AppliedEntry(index: entry.index, term: entry.term, result: result, answers: machine.answers))
+        answer(AppliedEntry(entry, result: result, of: machine))
         wakeWaiters()
     }
 

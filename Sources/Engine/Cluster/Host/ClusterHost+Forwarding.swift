@@ -59,7 +59,8 @@ extension ClusterHost {
         let request = forwarded.add(proposal, of: group.id, to: leader)
         outbox.add(
             ForwardedProposal(
-                request: request, group: group.id, operations: proposal.operations, payload: proposal.payload),
+                request: request, group: group.id, operations: proposal.operations, payload: proposal.payload,
+                wantsEach: proposal.eachCompletion != nil),
             to: leader)
         return true
     }
@@ -90,6 +91,12 @@ extension ClusterHost {
         var proposal = Proposal(payload: forward.payload, operations: operations, mayForward: false) { result in
             inbox.post(.answer(to: peer, request: request, result: result), lane: .control)
         }
+        if forward.wantsEach {
+            proposal.eachCompletion = { answers in
+                let result: ForwardedResult = ForwardedResult(request: request, answers: answers)
+                inbox.post(.run { $0.outbox.add(result, to: peer) }, lane: .control)
+            }
+        }
         proposal.isUnordered = true
         guard group(forward.group) != nil else { return proposal.answer(.failure(.notLeader(leader: nil))) }
         guard let admitted = proposal.admitted(by: context.counters) else {
@@ -106,7 +113,7 @@ extension ClusterHost {
         if case .failure(.notLeader) = result.result {
             release(forwarded.takeBack(sent), of: sent.group)
         } else {
-            sent.proposal.answer(result.result)
+            if let each = result.each { sent.proposal.answer(each: each) } else { sent.proposal.answer(result.result) }
             var isDone = false
             if case .success = result.result { isDone = true }
             release(forwarded.end(sent, isDone: isDone), of: sent.group)

@@ -7,7 +7,7 @@ import Base
 /// The feature levels that newer kinds of commands require.
 public enum FeatureLevel {
     /// The highest level that this version supports.
-    public static let supported: UInt32 = 5
+    public static let supported: UInt32 = 6
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
     /// Changes of a member's address (tag 5 of the controller's commands).
@@ -25,6 +25,10 @@ public enum FeatureLevel {
 
     /// Users and roles (tag 15 of the controller's commands, and version 2 of its state).
     public static let accessControl: UInt32 = 5
+
+    /// Revisions, transactions, expiry and leases (lists with tag 2 of the key-value group), and forwarded proposals
+    /// whose answers have bytes (tags 9 and 10 of the peers' messages).
+    package static let keyspace: UInt32 = 6
 
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16

@@ -7,6 +7,8 @@ import SegmentedLog
 final class Outbox {
     /// A bulk batch is handed over when entries bring it to this size, to limit what a transport must buffer at once.
     static let batchBytesMax = 4 * 1024 * 1024
+    /// The control bytes of one turn beyond which answers with bytes take the bulk lane, and so delay no heartbeat.
+    static let controlAnswerBytesMax: Int = 64 * 1024
 
     private struct Peer {
         var id: NodeID
@@ -67,7 +69,12 @@ final class Outbox {
 
     func add(_ result: ForwardedResult, to peer: NodeID) {
         let position = position(of: peer)
-        PeerCodec.encode(result, into: &peers[position].control)
+        let bytes: Int = result.each?.reduce(0) { $0 + ForwardedResult.answerHeadBytes + $1.bytes.count } ?? 0
+        if bytes == 0 || peers[position].control.bytes.count + bytes <= Self.controlAnswerBytesMax {
+            return PeerCodec.encode(result, into: &peers[position].control)
+        }
+        PeerCodec.encode(result, into: &peers[position].bulk.end)
+        if peers[position].bulk.byteCount >= Self.batchBytesMax { sendBulk(position) }
     }
 
     /// Adds a node heartbeat for each peer that has no other control message queued.

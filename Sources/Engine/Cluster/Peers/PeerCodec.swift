@@ -47,6 +47,8 @@ struct ForwardedProposal {
     /// The sender's count of commands. The leader counts again.
     var operations: UInt32
     var payload: [UInt8]
+    /// Whether the sender needs the answer of each command, with its bytes.
+    var wantsEach: Bool = false
 }
 
 /// Asks the receiver to transfer its leadership of a group to `target`.
@@ -58,11 +60,33 @@ struct TransferRequest {
 struct ForwardedResult {
     var request: UInt64
     var result: Result<UInt64, RequestError>
+    /// The answer of each command, if the proposal asked for them and was applied.
+    var each: [CommandAnswer]?
+}
+
+extension ForwardedResult {
+    /// The encoded size of a command's answer without its bytes.
+    static let answerHeadBytes: Int = 13
+
+    /// The answers to a proposal that wants each. Those that don't fit into one message become "unknown".
+    init(request: UInt64, answers: Result<[CommandAnswer], RequestError>) {
+        var room: Int = PeerCodecLimits.answerBytesMax
+        self.init(request: request, result: answers.map { _ in 0 })
+        each = try? answers.get().map { answer in
+            guard answer.bytes.count <= room else { return CommandAnswer(result: .failure(Self.tooLarge)) }
+            room -= answer.bytes.count
+            return answer
+        }
+    }
+
+    private static let tooLarge: RequestError = .unknown(
+        "the answers to these commands are too large to be forwarded; send fewer at a time, or ask the leader")
 }
 
 enum PeerCodec {
     private enum Tag: UInt8 {
         case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
+        case forwardForEach = 9, forwardAnswers = 10
     }
 
     static func encode(
@@ -95,7 +119,7 @@ enum PeerCodec {
 
     static func encode(_ forward: ForwardedProposal, into writer: inout ByteWriter) {
         let start = writer.reserveLength()
-        writer.write(Tag.forward.rawValue)
+        writer.write((forward.wantsEach ? Tag.forwardForEach : Tag.forward).rawValue)
         writer.write(forward.request)
         writer.write(forward.group.rawValue)
         writer.write(forward.operations)
@@ -123,18 +147,31 @@ enum PeerCodec {
 
     static func encode(_ result: ForwardedResult, into writer: inout ByteWriter) {
         let start = writer.reserveLength()
-        writer.write(Tag.forwardResult.rawValue)
+        writer.write((result.each == nil ? Tag.forwardResult : Tag.forwardAnswers).rawValue)
         writer.write(result.request)
-        switch result.result {
+        if let each = result.each {
+            for answer in each {
+                let start: Int = writer.reserveLength()
+                encode(answer, into: &writer)
+                writer.fillLength(from: start)
+            }
+        } else {
+            encode(CommandAnswer(result: result.result), into: &writer)
+        }
+        writer.fillLength(from: start)
+    }
+
+    private static func encode(_ answer: CommandAnswer, into writer: inout ByteWriter) {
+        switch answer.result {
         case .success(let value):
             writer.write(UInt8(0))
             writer.write(value)
+            writer.bytes.append(contentsOf: answer.bytes)
         case .failure(let error):
             let (code, text) = error.encoded
             writer.write(code)
             writer.bytes.append(contentsOf: Array(text.utf8))
         }
-        writer.fillLength(from: start)
     }
 
     static func encodeHeartbeat(into writer: inout ByteWriter) {
@@ -199,10 +236,11 @@ enum PeerCodec {
 
     private static func decodeOne(_ body: ArraySlice<UInt8>) -> PeerMessage? {
         var reader = ByteReader(body)
-        switch reader.read(UInt8.self).flatMap(Tag.init(rawValue:)) {
+        let tag: Tag? = reader.read(UInt8.self).flatMap(Tag.init(rawValue:))
+        switch tag {
         case .raft:
             return decodeRaft(&reader)
-        case .forward:
+        case .forward, .forwardForEach:
             guard let request = reader.read(UInt64.self), let group = reader.read(UInt64.self),
                 let operations = reader.read(UInt32.self),
                 body.endIndex - reader.position <= PeerCodecLimits.proposalBytesMax
@@ -210,16 +248,13 @@ enum PeerCodec {
             return .forward(
                 ForwardedProposal(
                     request: request, group: GroupID(rawValue: group), operations: operations,
-                    payload: Array(body[reader.position...])))
+                    payload: Array(body[reader.position...]), wantsEach: tag == .forwardForEach))
         case .forwardResult:
-            guard let request = reader.read(UInt64.self), let code = reader.read(UInt8.self) else { return nil }
-            if code == 0 {
-                guard let value = reader.read(UInt64.self) else { return nil }
-                return .forwardResult(ForwardedResult(request: request, result: .success(value)))
-            }
-            let text = String(decoding: body[reader.position...], as: UTF8.self)
-            return .forwardResult(
-                ForwardedResult(request: request, result: .failure(RequestError(code: code, text: text))))
+            guard let request = reader.read(UInt64.self), let answer = decodeAnswer(reader.rest) else { return nil }
+            return .forwardResult(ForwardedResult(request: request, result: answer.result))
+        case .forwardAnswers:
+            guard let request = reader.read(UInt64.self), let each = decodeAnswers(&reader) else { return nil }
+            return .forwardResult(ForwardedResult(request: request, result: .success(0), each: each))
         case .heartbeat:
             return reader.isAtEnd ? .heartbeat : nil
         case .snapshot:
@@ -234,6 +269,27 @@ enum PeerCodec {
         case nil:
             return nil
         }
+    }
+
+    private static func decodeAnswer(_ body: ArraySlice<UInt8>) -> CommandAnswer? {
+        var reader: ByteReader = ByteReader(body)
+        guard let code = reader.read(UInt8.self) else { return nil }
+        guard code == 0 else {
+            let text: String = String(decoding: reader.rest, as: UTF8.self)
+            return CommandAnswer(result: .failure(RequestError(code: code, text: text)))
+        }
+        guard let value = reader.read(UInt64.self) else { return nil }
+        return CommandAnswer(result: .success(value), bytes: Array(reader.rest))
+    }
+
+    private static func decodeAnswers(_ reader: inout ByteReader) -> [CommandAnswer]? {
+        var answers: [CommandAnswer] = []
+        while !reader.isAtEnd {
+            guard answers.count < PeerCodecLimits.answersMax, let answer = reader.readCounted().flatMap(decodeAnswer)
+            else { return nil }
+            answers.append(answer)
+        }
+        return answers
     }
 
     private static func decodeLeads(_ reader: inout ByteReader) -> [LedGroup]? {
@@ -301,6 +357,10 @@ enum PeerCodecLimits {
     static let messagesMax = 1 << 18
     /// The largest forwarded payload; equal to `Group.commandBytesMax`.
     static let proposalBytesMax = 32 * 1024 * 1024
+    /// The answers to one forwarded proposal.
+    static let answersMax: Int = 1 << 16
+    /// Their bytes in all. Every transport carries as many, because a proposal may have them.
+    static let answerBytesMax: Int = proposalBytesMax
 }
 
 extension EntryHeader {

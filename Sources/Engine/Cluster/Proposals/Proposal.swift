@@ -42,6 +42,8 @@ public struct Proposal: Sendable {
     public var olderForm: [UInt8]?
     /// Receives the answer. The host calls it exactly once.
     public var completion: @Sendable (Result<UInt64, RequestError>) -> Void
+    /// If set, it receives the answers of all commands, and `completion` only a failure of the whole proposal.
+    var eachCompletion: (@Sendable (Result<[CommandAnswer], RequestError>) -> Void)?
     /// The counters charged with the proposal's bytes until it is answered.
     private var counters: HostCounters?
     /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
@@ -92,6 +94,15 @@ public struct Proposal: Sendable {
     func answer(_ result: Result<UInt64, RequestError>) {
         counters?.clientBytes.subtract(countedBytes, ordering: .relaxed)
         completion(result)
+    }
+
+    /// Gives the proposer the answer of each command, in place of ``answer(_:)``.
+    func answer(each answers: [CommandAnswer]) {
+        guard let eachCompletion, answers.count == Int(operations) else {
+            return answer(.failure(.unknown("the leader's answers do not match the commands")))
+        }
+        counters?.clientBytes.subtract(countedBytes, ordering: .relaxed)
+        eachCompletion(.success(answers))
     }
 
     /// The proposal in the form that older members can read, when it has one.
@@ -209,9 +220,11 @@ extension PendingWrites.Entry {
         var committed: UInt64 = 0
         for (offset, proposal) in proposals {
             if case .success = applied.result { committed += UInt64(proposal.operations) }
-            proposal.answer(
-                Int(offset) < applied.answers.count
-                    ? applied.answers[Int(offset)] : applied.result.map { $0 + offset })
+            if proposal.eachCompletion == nil {
+                proposal.answer(applied.result(at: offset))
+            } else {
+                proposal.answer(each: applied.answers(from: offset, count: proposal.operations))
+            }
         }
         return committed
     }
