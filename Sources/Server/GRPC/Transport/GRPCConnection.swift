@@ -199,7 +199,10 @@ extension GRPCConnection {
         stream.isStrangers = gate.beginStream(on: connection)
         if let rejection = call.rejection { return finish(id, stream, rejection) }
         let isLimited = gate.limitsMessages(of: connection) && !GRPCServerSettings.bulkPaths.contains(call.path)
-        let bytesMax = isLimited ? GRPCServerSettings.controlBytesMax : GRPCServerSettings.requestBytesMax
+        let bulkBytesMax: Int =
+            call.path == GRPCServerSettings.peerPath
+            ? GRPCServerSettings.peerBytesMax : GRPCServerSettings.requestBytesMax
+        let bytesMax = isLimited ? GRPCServerSettings.controlBytesMax : bulkBytesMax
         if let method = KeyMethod.byPath[call.path] {
             let bytesMax = method == .pipeline ? KeyPipeline.requestBytesMax : bytesMax
             stream.keyCall = KeyCall(method, call, trace: keys.trace(in: headers), bytesMax: bytesMax)

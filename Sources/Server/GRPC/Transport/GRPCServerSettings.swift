@@ -17,6 +17,10 @@ enum GRPCServerSettings {
     /// The largest message: the largest value, its key, and room for a batch's framing. A larger one ends its call as
     /// RESOURCE_EXHAUSTED.
     static let requestBytesMax = KeyValueLimits.valueBytesMax + 2 * KeyValueLimits.keyBytesMax
+    /// The largest message of the stream on which a peer sends entries, proposals and their answers. It is as much as
+    /// the peer queues for that stream.
+    static let peerBytesMax: Int = 64 * 1024 * 1024 + 1024
+    static let peerPath: String = "/" + Strata_V1_Peer.Method.AppendEntries.descriptor.fullyQualifiedMethod
     /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset
     /// without metadata for each of a cluster's 10,000 partitions, with the longest topic names.
     static let controlBytesMax = 4 * 1024 * 1024
