@@ -174,7 +174,13 @@ let package = Package(
         engine("Raft"),
         engine("Cluster", ["Base", "Raft", "SegmentedLog", "FileIO", "Memory", "CEngine"]),
         engine("ReplicatedStore", ["Cluster", "Storage", "SegmentedLog", "Raft", "FileIO"]),
-        engine("KeyValue", ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"]),
+        .target(
+            name: "KeyValue",
+            dependencies: ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"],
+            path: "Sources/Engine/KeyValue",
+            // `Scripts/mutants --keys` builds with bugs that can be turned on.
+            swiftSettings: engineSettings
+                + (Context.environment["KEYSPACE_MUTANTS"] == nil ? [] : [.define("KEYSPACE_MUTANTS")])),
         engine("AccessControl", ["Base"]),
         engine("Broker", ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"]),
         engine("ConsumerGroups", ["Base"]),
@@ -234,7 +240,11 @@ let package = Package(
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
-            ["AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "ServerConfig", lifecycle, logging] + nio),
+            [
+                "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Memory", "ServerConfig", lifecycle,
+                logging,
+            ]
+                + nio),
         part(
             "GRPCFrontEnd", in: "Server/GRPC",
             [
@@ -265,7 +275,7 @@ let package = Package(
             "ServerCommands", in: "Server/Commands",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "FileIO",
-                "FrontEndKit", "IOBackend", "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage",
+                "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage",
                 "StrataClient", "StrataNode", "UserInput", arguments, http1, signals,
             ] + nio + httpClient + tls),
         part(
@@ -356,6 +366,10 @@ let package = Package(
         .executableTarget(
             name: "RaftCheck", dependencies: ["Raft", "RaftSimulation"], path: "Tests/Simulation/RaftCheck",
             swiftSettings: settings),
+        .target(
+            name: "SteppedNodes",
+            dependencies: ["Cluster", "FileIO", "KeyValue", "Raft", "SimulatedIO", "Storage", "StrataNode"],
+            path: "Tests/SteppedNodes", swiftSettings: settings),
         .target(name: "RaftTrio", dependencies: ["Raft"], path: "Benchmarks/RaftTrio", swiftSettings: settings),
         .executableTarget(
             name: "HotPaths",
@@ -367,7 +381,9 @@ let package = Package(
         .executableTarget(
             name: "ClientRate", dependencies: ["StrataClient"], path: "Benchmarks/ClientRate", swiftSettings: settings),
         tests("RaftTests", ["Raft", "RaftSimulation"], exclude: ["Scenarios"]),
-        tests("KeyValueTests", ["KeyValue", "Cluster", "Raft", "SegmentedLog", "Storage", "SimulatedIO", "FileIO"]),
+        tests(
+            "KeyValueTests",
+            ["Base", "KeyValue", "Cluster", "Raft", "SegmentedLog", "Storage", "SimulatedIO", "FileIO"]),
         tests(
             "BrokerTests",
             ["AccessControl", "Base", "Broker", "Cluster", "Raft", "Records", "SegmentedLog", "SimulatedIO", "FileIO"]),
@@ -384,13 +400,13 @@ let package = Package(
             "NodeTests",
             [
                 "StrataNode", "KeyValue", "Cluster", "Raft", "Storage", "SegmentedLog", "Memory", "SimulatedIO",
-                "FileIO",
+                "FileIO", "SteppedNodes",
             ]),
         tests(
             "SimulationTests",
             [
                 "Base", "StrataNode", "Cluster", "KeyValue", "Broker", "ConsumerGroups", "GroupService", "Storage",
-                "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Records", "AccessControl",
+                "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Records", "AccessControl", "LabKit",
             ], engineSettings),
         tests(
             "ServerTests",
@@ -399,7 +415,8 @@ let package = Package(
                 "FrontEndKit", "GRPCFrontEnd", "GroupService", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol",
                 "KeyValue", "PeerNetworking", "PosixIO", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
                 "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO", "Storage",
-                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput", "WebConsole",
+                "SteppedNodes", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput",
+                "WebConsole",
                 arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),

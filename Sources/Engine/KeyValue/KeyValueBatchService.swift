@@ -4,9 +4,13 @@
 package import Cluster
 
 /// The replicated key-value store, for a caller that collects requests into batches.
-package protocol KeyValueBatchService: AnyObject, Sendable {
-    /// Proposes runs of writes in their order. `completion` gets each run's position and its first write's answer.
-    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void)
+package protocol KeyValueBatchService: KeyspaceService {
+    /// Proposes runs of writes in their order. `completion` gets each run's position and its answer.
+    func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void)
+
+    /// The answer to a request that is malformed, or that this node's engine can't serve. Only a request for which it
+    /// is nil may be proposed or read.
+    func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer?
 
     /// Confirms one read if that needs no other thread. If it returns false, call ``confirm(_:reads:completion:)``.
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool
@@ -17,11 +21,26 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
     /// Serves a confirmed read from memory. `body` gets the value or nil; the bytes are valid until it returns.
-    /// - Returns: false if the read needs the disk; `body` did not run then.
+    /// - Returns: false if the read needs the disk or the key is past its deadline; `body` did not run then.
     func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool
 
     /// Serves confirmed reads on a thread that may block. It stops early, but not before the first key, once the values
     /// have `bytesMax` bytes.
     func read(
         _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void)
+
+    /// Serves a confirmed request that can't write, if it names a few keys that are all in memory.
+    /// - Returns: nil if ``read(_:completion:)`` must serve it.
+    func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer?
+
+    /// Serves a confirmed request that can't write, on a thread that may block.
+    func read(
+        _ request: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)
+
+    /// Completes when the local store is fresh enough and has revisions, so that a watch can begin.
+    func prepareWatch(
+        _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// This node's watches; nil if the store could not be opened.
+    var watches: WatchHub? { get }
 }

@@ -1,5 +1,6 @@
 // Collects writes in the log's encoding. Plain puts that follow each other become one write batch and one proposal, and
-// so do plain deletes. An invalid write is refused here, so that it never fails its neighbours.
+// so do plain deletes, and puts with the same time to live. Requests about keys with revisions share a command list.
+// An invalid write is refused here, so that it never fails its neighbours.
 package import Cluster
 import Storage
 
@@ -10,18 +11,45 @@ package enum KeyValueChange: Sendable {
     case closeSession(client: UInt64)
 }
 
-/// The payload of one proposal: plain writes of one kind, or a single other command.
-///
-/// If the run's answer is `n`, its write at position `i` has the answer `n + i`.
+/// What the writes of a run gave.
+package enum RunAnswer: Sendable {
+    /// The write at position `i` has this number plus `i`.
+    case first(UInt64)
+    /// One answer for each ``KeyspaceRequest`` of the run.
+    case each([CommandAnswer])
+}
+
+extension CommandAnswer {
+    /// Decodes the answer to a ``KeyspaceRequest``.
+    package var keyspaceAnswer: Result<KeyspaceAnswer, RequestError> {
+        result.flatMap { _ in
+            KeyspaceAnswer.decode(bytes[...]).map { .success($0) } ?? .failure(.unknown("the answer can't be decoded"))
+        }
+    }
+}
+
+/// The payload of one proposal: plain writes of one kind, requests, or a single other command.
 package struct WriteRun: Sendable {
     package let payload: [UInt8]
     package let count: Int
     let requiredLevel: UInt32
+    /// Whether the answer is ``RunAnswer/each(_:)``.
+    package private(set) var isAnsweredEach: Bool = false
 
     init(_ batch: WriteBatch) { (payload, count, requiredLevel) = (batch.bytes, batch.count, 0) }
 
     init(_ command: KeyValueCommand) {
         (payload, count, requiredLevel) = (CommandList.encode([command]), 1, command.requiredLevel)
+    }
+
+    init(_ batch: WriteBatch, milliseconds: Int64) {
+        payload = CommandList.encode([KeyValueCommand(action: .expiringWrite(batch, milliseconds: milliseconds))])
+        (count, requiredLevel) = (batch.count, FeatureLevel.keyspace)
+    }
+
+    init(requests: [KeyValueCommand]) {
+        (payload, count, requiredLevel) = (CommandList.encode(requests), requests.count, FeatureLevel.keyspace)
+        isAnsweredEach = true
     }
 
     /// Validates and encodes one change.
@@ -69,10 +97,23 @@ package struct KeyValueWrites {
     /// The size at which a run of plain writes ends. The host's thread still applies a run of this size itself.
     static let runBytesMax = 32 * 1024
 
+    /// The longest time to live of ``put(key:value:milliseconds:)``.
+    package static let timeToLiveMax: Int64 = KeyValueCommand.timeToLiveMax
+
+    /// What may share a run. Writes that add data never share one with others: a leader whose disk is nearly full
+    /// refuses only them.
+    private enum RunKind: Equatable {
+        case puts, deletes
+        case expiringPuts(milliseconds: Int64)
+        case requests(addData: Bool)
+    }
+
     private var runs: [WriteRun] = []
+    /// The open run is in `plain` or in `requests`.
+    private var kind: RunKind = .puts
     private var plain = WriteBatch()
-    /// Puts and deletes never share a run: a leader whose disk is nearly full refuses only puts.
-    private var plainKind = OperationKind.put
+    private var requests: [KeyValueCommand] = []
+    private var requestBytes: Int = 0
 
     /// Creates an empty collection.
     package init() {}
@@ -80,6 +121,27 @@ package struct KeyValueWrites {
     /// Adds a put without a session, and copies both buffers.
     package mutating func put(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(RequestError) {
         try appendPlain(key: key, value: value)
+    }
+
+    /// Adds a put without a session, whose key ends after 1 to ``timeToLiveMax`` milliseconds. Copies both buffers.
+    package mutating func put(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64
+    ) throws(RequestError) {
+        guard (1...Self.timeToLiveMax).contains(milliseconds) else {
+            throw .invalid(.notAnInteger, "a time to live has 1 to \(Self.timeToLiveMax) ms, not \(milliseconds)")
+        }
+        try appendPlain(key: key, value: value, as: .expiringPuts(milliseconds: milliseconds))
+    }
+
+    /// Adds a request that can write, and that ``KeyValueBatchService/refusal(of:)`` has passed.
+    package mutating func append(_ request: KeyspaceRequest, session: WriteSequence?) throws(RequestError) {
+        if let problem = session?.problem { throw problem }
+        let command: KeyValueCommand = KeyValueCommand(action: .request(request), session: session)
+        let (kind, bytes): (RunKind, Int) = (.requests(addData: command.grows), request.byteCount)
+        if kind != self.kind || requestBytes + bytes > Self.runBytesMax { endRun() }
+        self.kind = kind
+        requests.append(command)
+        requestBytes += bytes
     }
 
     /// Adds any change.
@@ -108,12 +170,13 @@ package struct KeyValueWrites {
     }
 
     /// - Parameter value: nil deletes the key.
-    private mutating func appendPlain(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?) throws(RequestError)
-    {
+    private mutating func appendPlain(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, as putKind: RunKind = .puts
+    ) throws(RequestError) {
         if let problem = KeyValueLimits.check(key: key, valueBytes: value?.count ?? 0) { throw problem }
-        let kind: OperationKind = value == nil ? .delete : .put
-        if kind != plainKind || plain.bytes.count + key.count + (value?.count ?? 0) > Self.runBytesMax { endRun() }
-        plainKind = kind
+        let kind: RunKind = value == nil ? .deletes : putKind
+        if kind != self.kind || plain.bytes.count + key.count + (value?.count ?? 0) > Self.runBytesMax { endRun() }
+        self.kind = kind
         do throws(StorageError) {
             if let value { try plain.put(key: key, value: value) } else { try plain.delete(key: key) }
         } catch {
@@ -122,7 +185,15 @@ package struct KeyValueWrites {
     }
 
     private mutating func endRun() {
-        guard !plain.isEmpty else { return }
-        runs.append(WriteRun(exchange(&plain, with: WriteBatch())))
+        guard !plain.isEmpty || !requests.isEmpty else { return }
+        switch kind {
+        case .puts, .deletes: runs.append(WriteRun(exchange(&plain, with: WriteBatch())))
+        case .expiringPuts(let milliseconds):
+            runs.append(WriteRun(exchange(&plain, with: WriteBatch()), milliseconds: milliseconds))
+        case .requests:
+            runs.append(WriteRun(requests: requests))
+            requests.removeAll(keepingCapacity: true)
+            requestBytes = 0
+        }
     }
 }

@@ -1,20 +1,47 @@
 // The key-value service of one node: turns requests into proposals and confirmed reads. Holds no state of its own.
 // A read that may touch the disk happens on the executor for blocking work, never on the host's thread.
+import Base
 public import Cluster
 public import Storage
 import Synchronization
 
 /// The key-value service of one node, backed by a Raft group.
 public final class ReplicatedKeyValue: KeyValueService {
-    private let inbox: HostInbox
-    private let store: (any KeyValueStore)?
-    private let blocking: any BlockingExecutor
+    let inbox: HostInbox
+    package let store: (any KeyValueStore)?
+    let blocking: any BlockingExecutor
+    /// Runs reads that walk many keys.
+    let scanning: any BlockingExecutor
+    let status: KeyspaceStatus
+    /// Whether a state machine keeps `status` up to date.
+    private let followsMachine: Bool
+    let wallClock: @Sendable () -> Int64
+    package let watches: WatchHub?
 
     /// Creates the service. `store` is nil if the group's files could not be opened on this node.
-    public init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
+    public convenience init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
+        self.init(
+            inbox: inbox, store: store, status: nil, watches: nil, blocking: blocking, scanning: blocking,
+            wallClock: WallClock.unixMilliseconds)
+    }
+
+    /// Creates the service of a node, which also serves keys with revisions.
+    /// - Parameters:
+    ///   - status: that of the store's state machine.
+    ///   - scanning: runs reads that walk many keys, so that they don't delay those on `blocking`.
+    ///   - wallClock: Unix time in milliseconds.
+    package init(
+        inbox: HostInbox, store: (any KeyValueStore)?, status: KeyspaceStatus?, watches: WatchHub?,
+        blocking: any BlockingExecutor, scanning: any BlockingExecutor, wallClock: @escaping @Sendable () -> Int64
+    ) {
         self.inbox = inbox
         self.store = store
+        self.status = status ?? KeyspaceStatus(clock: { 0 })
+        followsMachine = status != nil
+        self.watches = watches
         self.blocking = blocking
+        self.scanning = scanning
+        self.wallClock = wallClock
     }
 
     /// Validates and proposes a write. With a `session`, a retry is applied only once.
@@ -49,15 +76,31 @@ public final class ReplicatedKeyValue: KeyValueService {
     ) {
         if let error = KeyValueLimits.check(key: key) { return completion(.failure(error)) }
         guard let store else { return completion(.failure(Self.outOfService)) }
-        let read: @Sendable (Result<Void, RequestError>) -> Void = { [blocking] confirmation in
-            if case .failure(let error) = confirmation { return completion(.failure(error)) }
-            if !blocking.offer({ completion(store.read(key)) }) { completion(.failure(.tooManyReads)) }
+        afterConfirming(consistency, orFail: completion) { [self] in
+            let isAccepted: Bool = blocking.offer { [self] in
+                var bytes: Int = 0
+                if let result = value(of: key, in: store, counting: &bytes) { return completion(result) }
+                readThroughLog([key]) { completion($0[0]) }
+            }
+            if !isAccepted { completion(.failure(.tooManyReads)) }
         }
-        if confirmAtOnce(consistency) { return read(.success(())) }
-        if let event = confirmation(consistency, reads: 1, completion: read) { inbox.post(event) }
     }
 
-    private static let outOfService = RequestError.unavailable(
+    /// Runs `body` once the local store is fresh enough for one read.
+    @inline(__always)  // so that `body` needs no allocation when nothing must be asked
+    func afterConfirming<Value>(
+        _ consistency: ReadConsistency, orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ body: @escaping @Sendable () -> Void
+    ) {
+        guard store != nil else { return fail(.failure(Self.outOfService)) }
+        if confirmAtOnce(consistency) { return body() }
+        let event: HostEvent? = confirmation(consistency, reads: 1) { confirmation in
+            if case .failure(let error) = confirmation { fail(.failure(error)) } else { body() }
+        }
+        if let event { inbox.post(event) }
+    }
+
+    static let outOfService = RequestError.unavailable(
         "keyvalue is out of service on this node; its status says why")
 
     private func propose(
@@ -73,9 +116,16 @@ public final class ReplicatedKeyValue: KeyValueService {
 
 extension ReplicatedKeyValue: KeyValueBatchService {
     package func propose(
-        _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<UInt64, RequestError>) -> Void
+        _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void
     ) {
-        inbox.deliver(runs.indices.map { place in .propose(.keyValue, runs[place].proposal { completion(place, $0) }) })
+        inbox.deliver(
+            runs.indices.map { place in
+                let proposal: Proposal =
+                    runs[place].isAnsweredEach
+                    ? runs[place].proposal(each: { completion(place, $0.map(RunAnswer.each)) })
+                    : runs[place].proposal { completion(place, $0.map(RunAnswer.first)) }
+                return .propose(.keyValue, proposal)
+            })
     }
 
     package func confirmAtOnce(_ consistency: ReadConsistency) -> Bool {
@@ -113,42 +163,99 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     }
 
     package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        store?.withValueInMemory(of: key, body) ?? false
+        var isLive: Bool = true
+        let isKnown: Bool? = store?.withValueInMemory(of: key) { stored in
+            guard let stored else { return body(nil) }
+            guard let start = valueStart(in: stored) else { return isLive = false }
+            body(UnsafeRawBufferPointer(rebasing: stored[start...]))
+        }
+        return isKnown == true && isLive
     }
 
     package func read(
         _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
         guard let store else { return completion(keys.map { _ in .failure(Self.outOfService) }) }
-        let isAccepted = blocking.offer {
+        let isAccepted = blocking.offer { [self] in
             var results: [Result<[UInt8]?, RequestError>] = []
+            var expired: [Int] = []
             var bytes = 0
             for key in keys where results.isEmpty || bytes < bytesMax {
-                let result = store.read(key)
-                if case .success(let value?) = result { bytes += value.count }
-                results.append(result)
+                let result: Result<[UInt8]?, RequestError>? = value(of: key, in: store, counting: &bytes)
+                if result == nil { expired.append(results.count) }
+                results.append(result ?? .success(nil))
             }
-            completion(results)
+            guard !expired.isEmpty else { return completion(results) }
+            readThroughLog(expired.map { keys[$0] }) { [results, expired] found in
+                var results: [Result<[UInt8]?, RequestError>] = results
+                for (place, result) in zip(expired, found) { results[place] = result }
+                completion(results)
+            }
         }
         if !isAccepted { completion(keys.map { _ in .failure(.tooManyReads) }) }
     }
-}
 
-extension KeyValueStore {
-    fileprivate func read(_ key: [UInt8]) -> Result<[UInt8]?, RequestError> {
+    /// Reads keys that seem to be past their deadline. The leader's clock decides, and the entry deletes them, so that
+    /// no later read finds them.
+    private func readThroughLog(
+        _ keys: [[UInt8]], completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
+    ) {
+        propose(requests: keys.map { .transaction(KeyTransaction(then: [.range(RangeQuery(.key($0)))])) }) { answers in
+            completion(answers.map { $0.mapError(\.ofRead).flatMap(\.onlyValue) })
+        }
+    }
+
+    /// Reads a key, and adds its stored size to `bytes`. Nil if it is past its deadline. Blocks.
+    private func value(
+        of key: [UInt8], in store: any KeyValueStore, counting bytes: inout Int
+    ) -> Result<[UInt8]?, RequestError>? {
         do throws(StorageError) {
-            return .success(try get(key))
+            guard var value = try store.get(key) else { return .success(nil) }
+            bytes += value.count
+            if !followsMachine, status.marker == nil { try status.learnMarker(from: store) }
+            // The buffer is only read during the call.
+            guard let start = value.withUnsafeBytes(valueStart) else { return nil }
+            value.removeFirst(start)
+            return .success(value)
         } catch {
             return .failure(.storage("\(error)"))
         }
     }
+
+    /// Where the user's bytes begin in a value that was just read; nil if it is past its deadline by this node's clock.
+    private func valueStart(in stored: UnsafeRawBufferPointer) -> Int? {
+        // The marker is known before the first header can be read, so it must be loaded after the value.
+        guard let marker = status.marker, let found = RecordHeader.parse(stored, marker: marker) else { return 0 }
+        if let deadline = found.header.deadline, wallClock() > deadline { return nil }
+        return found.valueStart
+    }
+}
+
+extension KeyspaceAnswer {
+    /// What a transaction found that reads one key.
+    fileprivate var onlyValue: Result<[UInt8]?, RequestError> {
+        if case .transaction(_, let results) = outcome, case .range(let page)? = results.first {
+            return .success(page.records.first?.value)
+        }
+        guard case .refused(let refusal) = outcome else { return .failure(.unavailable("the key could not be read")) }
+        return .failure(.unavailable(refusal.description))
+    }
 }
 
 extension WriteRun {
-    fileprivate func proposal(_ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) -> Proposal {
-        var proposal = Proposal(
-            payload: payload, operations: UInt32(count), requiredLevel: requiredLevel, completion: completion)
+    func proposal(_ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) -> Proposal {
+        checked(
+            Proposal(payload: payload, operations: UInt32(count), requiredLevel: requiredLevel, completion: completion))
+    }
+
+    func proposal(each answers: @escaping @Sendable (Result<[CommandAnswer], RequestError>) -> Void) -> Proposal {
+        checked(Proposal(payload: payload, operations: UInt32(count), requiredLevel: requiredLevel, answers: answers))
+    }
+
+    private func checked(_ proposal: consuming Proposal) -> Proposal {
         proposal.isChecked = true
+        // A client learns at once that a member is too old, and can fall back to the commands that it knows.
+        proposal.waitsForLevel = requiredLevel < FeatureLevel.keyspace
         return proposal
     }
 }

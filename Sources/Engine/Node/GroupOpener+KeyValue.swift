@@ -13,15 +13,30 @@ extension GroupOpener {
 
     /// Opens the group and adds it to the host. Where its log or its store are damaged and nobody can rebuild them, the
     /// group is out of service and the node serves its topics.
-    /// - Returns: the store; nil when the group is out of service.
+    /// - Returns: the service, which has no store when the group is out of service.
     /// - Throws: if the term and vote are lost, as for any part of the node's identity, or if the failure may be
     ///   transient or affects the whole node.
     /// - Parameters:
     ///   - initial: the members that the group began with.
+    ///   - blocking: runs the service's reads.
     ///   - clock: see ``KeyValueMachine/init(store:snapshots:limits:diagnostics:clock:)``.
     func startKeyValue(
+        on host: ClusterHost, initial: GroupMembership, blocking: any BlockingExecutor,
+        clock: @escaping @Sendable () -> UInt64
+    ) throws(NodeError) -> ReplicatedKeyValue {
+        let started: (store: any KeyValueStore, machine: KeyValueMachine)? = try startGroup(
+            on: host, initial: initial, clock: clock)
+        let watches: WatchHub? = started.map {
+            WatchHub(ring: $0.machine.changes, store: $0.store, blocking: blocking, matching: options.watchMatching)
+        }
+        return ReplicatedKeyValue(
+            inbox: host.inbox, store: started?.store, status: started?.machine.status, watches: watches,
+            blocking: blocking, scanning: options.scanning ?? blocking, wallClock: options.wallClock)
+    }
+
+    private func startGroup(
         on host: ClusterHost, initial: GroupMembership, clock: @escaping @Sendable () -> UInt64
-    ) throws(NodeError) -> (any KeyValueStore)? {
+    ) throws(NodeError) -> (store: any KeyValueStore, machine: KeyValueMachine)? {
         let wanted = min(Self.segmentBytesMax, options.settings.snapshots.logRetainedBytes / 4)
         let files = GroupFiles(
             name: "keyvalue", folder: "node/keyvalue/log", isIndexed: true, initial: initial,
@@ -42,9 +57,9 @@ extension GroupOpener {
         do throws(StorageError) {
             let machine = try KeyValueMachine(
                 store: opened.store, snapshots: opened.snapshots, limits: options.sessions, diagnostics: diagnostics,
-                clock: clock)
+                clock: clock, wallClock: options.wallClock, seed: options.seed)
             opened.group.start(.keyValue, on: host, machine: machine, durability: options.durability)
-            return opened.store
+            return (opened.store, machine)
         } catch {
             // The store opened, but its client sessions can't be read.
             guard error.scope == .group(passes: false) else { throw .storage(error) }

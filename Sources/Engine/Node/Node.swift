@@ -1,6 +1,7 @@
 // A whole node without its sockets and threads: one host, the controller, the key-value group, a group for every
 // partition that it holds, and the services on top. The Server gives it real disks, clocks and peers; the simulator
 // virtual ones. It opens and deletes the groups' files outside the host's turns.
+import Base
 public import Broker
 public import Cluster
 public import FileIO
@@ -42,6 +43,14 @@ public final class Node {
         public var expectsRegistry = false
         /// The host's random seed. It should differ between starts; the simulator derives it from its own seed.
         public var seed: UInt64
+        /// Whether the cluster shall keep old revisions of keys while this node leads; nil leaves it as it is.
+        package var history: Bool?
+        /// Unix time in milliseconds, for the deadlines of keys.
+        package var wallClock: @Sendable () -> Int64 = WallClock.unixMilliseconds
+        /// Where reads run that walk many keys; nil: with all other reads.
+        package var scanning: (any BlockingExecutor)?
+        /// Where changes are matched with watches; nil: with reads.
+        package var watchMatching: WatchHub.Matching?
         /// Creates the default options for a data folder.
         public init(directory: String, seed: UInt64) {
             self.directory = directory
@@ -53,6 +62,8 @@ public final class Node {
     public let host: ClusterHost
     /// The key-value service.
     public let keyValue: ReplicatedKeyValue
+    /// Ends keys and leases. Its owner must poll it. Nil if the key-value group's files could not be opened.
+    package let keyUpkeep: KeyspaceKeeper?
     /// The log broker service.
     public let broker: ReplicatedBroker
     /// The consumer group service.
@@ -107,6 +118,8 @@ public final class Node {
             reading: blocking, consumerGroups: consumerGroups)
         let opened = try opener.openController(initial: founding, founders: cluster.founders)
         let controller = Self.controller(opened, topics, options, inbox, on: host, keeper)
+        // The key-value group is opened after the observers are in place.
+        var watches: WatchHub?
         host.connect { id in
             topics.partition(id).map { "\($0.topic)-\($0.number)" } ?? id.description
         } reopen: { id, damage in
@@ -115,6 +128,7 @@ public final class Node {
             statuses.set(outage, of: group)
             // Wake the consumers that wait on a partition that is out of service.
             if outage != nil { topics.partition(group)?.endWaiting() }
+            if outage != nil, group == .keyValue { watches?.stop() }
         } leaderObserver: { group, term, leader in
             statuses.note(leader: leader, of: group, term: term)
             keeper.noteLeaderElsewhere(of: group)
@@ -124,7 +138,13 @@ public final class Node {
         }
         host.observeLosses { statuses.noteLoss(of: $0) }
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
-        store = try opener.startKeyValue(on: host, initial: founding, clock: clock)
+        let keyValue: ReplicatedKeyValue = try opener.startKeyValue(
+            on: host, initial: founding, blocking: blocking, clock: clock)
+        (self.keyValue, store) = (keyValue, keyValue.store)
+        watches = keyValue.watches
+        keyUpkeep = keyValue.store.map { _ in
+            KeyspaceKeeper(of: keyValue, statuses: statuses, history: options.history, clock: clock)
+        }
         try registry.note(["controller", "keyvalue"])
         access = ReplicatedAccess(inbox: inbox, controller: opened.view)
         Self.confirm(keeper, access, through: inbox)
@@ -133,7 +153,6 @@ public final class Node {
         self.topics = topics
         self.statuses = statuses
         self.controller = opened.view
-        keyValue = ReplicatedKeyValue(inbox: inbox, store: store, blocking: blocking)
         broker = ReplicatedBroker(
             inbox: inbox, topics: topics, controller: opened.view, statuses: statuses, clusterID: cluster.id,
             members: host.members, member: member,

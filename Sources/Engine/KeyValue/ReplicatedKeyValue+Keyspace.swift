@@ -1,0 +1,194 @@
+// Requests about keys with revisions. Those that can write go through the log. The others are read from this node's
+// store, unless they meet a key past its deadline: only an entry may decide that a key is gone, so they are proposed.
+package import Cluster
+import Storage
+
+extension ReplicatedKeyValue: KeyspaceService {
+    /// The size of the largest request that counts as a read of a few keys.
+    static let fewKeysBytesMax: Int = 8192
+    /// The most records of a page that is read on the threads of point reads.
+    static let shortPageRecordsMax: Int = 1000
+
+    package func perform(
+        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        if let refusal = refusal(of: request) { return completion(.success(refusal)) }
+        guard request.canWrite else {
+            return afterConfirming(consistency, orFail: completion) { self.read(request, completion: completion) }
+        }
+        if let problem = session?.problem { return completion(.failure(problem)) }
+        propose(requests: [request], session: session) { completion($0[0]) }
+    }
+
+    package func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
+        let lacksOrder: Bool = store?.keepsOrder == false && request.needsOrder
+        return (request.problem ?? (lacksOrder ? .needsOrder : nil)).map {
+            KeyspaceAnswer(revision: status.state?.revision ?? 0, now: wallClock(), outcome: .refused($0))
+        }
+    }
+
+    package func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? {
+        guard let store, case .transaction = request, request.byteCount <= Self.fewKeysBytesMax else {
+            return nil
+        }
+        // The rows are read one by one. They are of one moment if no entry was applied meanwhile.
+        let sequence: UInt64 = store.lastSequence
+        guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)),
+            let answer = try? evaluate(request, on: keys), store.lastSequence == sequence
+        else { return nil }
+        return answer
+    }
+
+    package func read(
+        _ request: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        guard let store else { return completion(.failure(Self.outOfService)) }
+        guard status.state != nil else {
+            return beginRevisions(orFail: completion) { self.read(request, from: store, completion: completion) }
+        }
+        read(request, from: store, completion: completion)
+    }
+
+    package func prepareWatch(
+        _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+    ) {
+        guard store != nil else { return completion(.failure(Self.outOfService)) }
+        afterConfirming(consistency, orFail: completion) { [self] in
+            guard status.state == nil else { return completion(.success(())) }
+            beginRevisions(orFail: completion) { completion(.success(())) }
+        }
+    }
+
+    /// Proposes requests together, and completes with one result for each.
+    func propose(
+        requests: [KeyspaceRequest], session: WriteSequence? = nil,
+        completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
+    ) {
+        let run: WriteRun = WriteRun(requests: requests.map { KeyValueCommand(action: .request($0), session: session) })
+        let proposal: Proposal = run.proposal(each: { [count = requests.count] result in
+            switch result {
+            case .success(let answers): completion(answers.map(\.keyspaceAnswer))
+            case .failure(let error): completion(Array(repeating: .failure(error), count: count))
+            }
+        })
+        inbox.post(.propose(.keyValue, proposal))
+    }
+
+    /// Makes the store keep revisions, and runs `body` once this node has applied that.
+    private func beginRevisions<Value>(
+        orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void, _ body: @escaping @Sendable () -> Void
+    ) {
+        let proposal: Proposal = WriteRun(KeyValueCommand(action: .upkeep(.tick))).proposal {
+            [self] (result: Result<UInt64, RequestError>) in
+            if case .failure(let error) = result { return fail(.failure(error.ofRead)) }
+            afterConfirming(.linearizable, orFail: fail, body)
+        }
+        inbox.post(.propose(.keyValue, proposal))
+    }
+
+    private func read(
+        _ request: KeyspaceRequest, from store: any KeyValueStore,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        let isAccepted: Bool = (Self.mayTakeLong(request) ? scanning : blocking).offer { [self] in
+            do throws(KeyspaceError) {
+                guard let keys = try StoredKeyspace(rows: StoreRows(store)) else {
+                    return completion(.failure(.unavailable("this node's store is being replaced; try again")))
+                }
+                if let answer = try evaluate(request, on: keys) { return completion(.success(answer)) }
+                propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
+            } catch {
+                completion(.failure(.storage(error.reason)))
+            }
+        }
+        if !isAccepted { completion(.failure(.tooManyReads)) }
+    }
+
+    /// Whether a read may walk so many rows that point reads should not wait behind it.
+    private static func mayTakeLong(_ request: KeyspaceRequest) -> Bool {
+        guard case .transaction(let transaction) = request else { return request.walksLeases }
+        guard request.byteCount <= fewKeysBytesMax else { return true }
+        guard request.needsOrder || request.accesses.read.contains(where: \.isSpan) else { return false }
+        guard transaction.comparisons.isEmpty, transaction.success.count == 1,
+            case .range(let page) = transaction.success[0]
+        else { return true }
+        return page.content == .count || page.countsAll || page.sortTarget != .key || page.isDescending
+            || !(1...shortPageRecordsMax).contains(page.limit)
+    }
+
+    /// Answers a request that can't write; nil if it meets a key past its deadline.
+    /// - Throws: only if the rows can't be read.
+    private func evaluate(
+        _ request: KeyspaceRequest, on keys: StoredKeyspace<some RowSource>
+    ) throws(KeyspaceError) -> KeyspaceAnswer? {
+        let now: Int64 = wallClock()
+        let outcome: KeyspaceAnswer.Outcome
+        do throws(KeyspaceError) {
+            switch request {
+            case .transaction(let transaction):
+                guard case .answered(let found) = try transaction.read(from: keys, now: now) else { return nil }
+                outcome = found
+            case .describeLease(let id, let withKeys):
+                outcome = try keys.describeLease(id, withKeys: withKeys, at: status.clusterTime)
+            case .listLeases: outcome = try keys.listLeases()
+            case .grantLease, .renewLease, .revokeLease, .compact, .setHistory: return nil
+            }
+        } catch {
+            guard case .refused(let refusal) = error else { throw error }
+            return KeyspaceAnswer(revision: keys.revision, now: now, outcome: .refused(refusal))
+        }
+        return KeyspaceAnswer(revision: keys.revision, now: now, outcome: outcome)
+    }
+}
+
+/// The rows that a store has in memory, each as it is when it is read. Any other read throws.
+private struct RowsInMemory: RowSource {
+    /// A larger row is not copied on the caller's thread.
+    private static let rowBytesMax: Int = 16 * 1024
+    private static let needsReader: KeyspaceError = .storage(.damagedRow("a row that is not in memory"))
+
+    let store: any KeyValueStore
+
+    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
+        var (row, isSmall): ([UInt8]?, Bool) = (nil, true)
+        // Both buffers are only read during the calls.
+        let isKnown: Bool = key.withUnsafeBytes { key in
+            store.withValueInMemory(of: key) { value in
+                isSmall = (value?.count ?? 0) <= Self.rowBytesMax
+                if isSmall, let value { row = Array(value) }
+            }
+        }
+        guard isKnown, isSmall else { throw Self.needsReader }
+        return row
+    }
+
+    func forEachRow(
+        from: [UInt8], to: [UInt8]?,
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(KeyspaceError) -> Bool
+    ) throws(KeyspaceError) {
+        throw Self.needsReader
+    }
+}
+
+extension KeyspaceRequest {
+    fileprivate var walksLeases: Bool {
+        if case .describeLease(_, let withKeys) = self { withKeys } else { true }
+    }
+}
+
+extension KeyspaceError {
+    fileprivate var reason: String {
+        switch self {
+        case .refused(let refusal): refusal.description
+        case .storage(let error): "\(error)"
+        }
+    }
+}
+
+extension RequestError {
+    /// The failure of a proposal that a read made. The read may be repeated, whatever became of the proposal.
+    var ofRead: RequestError {
+        if case .unknown(let why) = self { .unavailable(why) } else { self }
+    }
+}

@@ -1,0 +1,139 @@
+// Proposes what time asks of the keys: the end of keys and leases, ticks while leases exist, and sweeps of the history.
+// Only the leader's keeper acts, with one proposal at a time. While nothing is due it proposes nothing, so the group
+// sleeps.
+package import Cluster
+import Raft
+import Storage
+import Synchronization
+
+/// The upkeep of one node's keys with revisions.
+package final class KeyspaceKeeper: Sendable {
+    /// Nanoseconds between two looks while nothing is due.
+    static let idleInterval: UInt64 = 100_000_000
+    /// The shortest wait for a proposal's answer.
+    static let answerInterval: UInt64 = 250_000
+    /// Nanoseconds between two entries while leases exist. A new leader counts their time from the last one.
+    static let tickInterval: UInt64 = 1_000_000_000
+    /// The leases that end in one round.
+    static let leasesMax: Int = 64
+
+    private struct State {
+        /// When the round began that is not answered yet.
+        var roundStart: UInt64?
+        var restUntil: UInt64 = 0
+        var nextTick: UInt64 = 0
+        var nextHistoryChange: UInt64 = 0
+        /// The keeper's own commands that were committed.
+        var commands: UInt64 = 0
+        var pace: ExpiryPace = ExpiryPace()
+    }
+
+    private let service: ReplicatedKeyValue
+    private let statuses: StatusTable
+    private let history: Bool?
+    private let clock: @Sendable () -> UInt64
+    private let state: Mutex<State> = Mutex(State())
+
+    /// - Parameters:
+    ///   - history: whether the cluster shall keep history; nil leaves it as it is.
+    ///   - clock: monotonic nanoseconds.
+    package init(
+        of service: ReplicatedKeyValue, statuses: StatusTable, history: Bool?, clock: @escaping @Sendable () -> UInt64
+    ) {
+        self.service = service
+        self.statuses = statuses
+        self.history = history
+        self.clock = clock
+    }
+
+    /// Proposes what is due. It may read the disk; call it on one thread, which may block.
+    /// - Returns: the nanoseconds until it wants to be called again.
+    package func poll() -> UInt64 {
+        let now: UInt64 = clock()
+        if let wait = wait(now: now) { return wait }
+        guard let group = statuses.status(of: .keyValue), group.role == .leader,
+            service.inbox.allows(FeatureLevel.keyspace)
+        else { return Self.idleInterval }
+        followHistorySetting(now: now)
+        guard let keyspace = service.status.state else { return Self.idleInterval }
+        let time: UInt64 = service.status.clusterTime(term: group.term)
+        let (due, isLast): ([DueKey]?, Bool) = dueKeys(in: keyspace, now: now)
+        var round: [Upkeep] = service.status.leaseUpkeep(at: time, limit: Self.leasesMax)
+        if let sweep = service.status.nextSweep, sweep <= time { round.append(.sweepHistory) }
+        let mayContinue: Bool = !isLast || !round.isEmpty
+        if let due { round.append(.expire(due)) }
+        if round.isEmpty, service.status.hasLeases, state.withLock({ $0.nextTick <= now }) { round.append(.tick) }
+        guard !round.isEmpty else { return Self.idleInterval }
+        propose(round, mayContinue: mayContinue, now: now)
+        return Self.answerInterval
+    }
+
+    /// The time until the open round may be answered, or the rest after it ends; nil if neither is in the way.
+    private func wait(now: UInt64) -> UInt64? {
+        state.withLock { state in
+            guard let start = state.roundStart else { return state.restUntil > now ? state.restUntil - now : nil }
+            return min(max((now - min(now, start)) / 2, Self.answerInterval), Self.idleInterval)
+        }
+    }
+
+    /// The keys for the next round, and whether they are all that are due. Nil if no round is needed. A round without
+    /// keys moves the state's first deadline past rows that are gone.
+    private func dueKeys(in keyspace: KeyspaceState, now: UInt64) -> (keys: [DueKey]?, isLast: Bool) {
+        let committed: UInt64 = service.inbox.counters.committedCommands.load(ordering: .relaxed)
+        let deadlines: UInt64 = service.status.deadlinesWritten
+        let limit: Int = state.withLock { state in
+            state.pace.observe(clientWrites: committed &- state.commands, deadlines: deadlines, now: now)
+            return state.pace.keys(now: now)
+        }
+        let time: Int64 = service.wallClock()
+        var due: [DueKey]?
+        if let first = keyspace.firstDue, first.deadline < time, let store = service.store {
+            // A read that fails is repeated at the next look. Meanwhile the metric of the delay grows.
+            due = try? StoredKeyspace(rows: StoreRows(store))?.dueKeys(before: time, limit: limit)
+        }
+        let (count, bytes): (Int, Int) = (due?.count ?? 0, due?.reduce(0) { $0 + $1.key.count } ?? 0)
+        // Long keys end a list before its limit.
+        let isLast: Bool = count < limit && bytes < KeyValueLimits.keyBytesMax
+        state.withLock { $0.pace.noteRound(keys: count, isLast: isLast) }
+        return (due, isLast)
+    }
+
+    /// - Parameter mayContinue: whether more may be due at once.
+    private func propose(_ round: [Upkeep], mayContinue: Bool, now: UInt64) {
+        state.withLock { ($0.roundStart, $0.nextTick) = (now, now + Self.tickInterval) }
+        propose(round.map { .upkeep($0) }) { [self] isApplied in
+            let end: UInt64 = clock()
+            state.withLock { state in
+                let rest: UInt64 = state.pace.rest(afterRoundOf: end - min(end, now), now: end)
+                state.restUntil = end + (isApplied && mayContinue ? rest : Self.idleInterval)
+                state.roundStart = nil
+            }
+        }
+    }
+
+    /// The change has a proposal of its own, because a nearly full disk may refuse it.
+    private func followHistorySetting(now: UInt64) {
+        guard let history, history != (service.status.state?.hasHistory ?? false),
+            state.withLock({ $0.nextHistoryChange <= now })
+        else { return }
+        state.withLock { $0.nextHistoryChange = .max }
+        propose([.request(.setHistory(isOn: history))]) { [self] _ in
+            let next: UInt64 = clock() + Self.tickInterval
+            state.withLock { $0.nextHistoryChange = next }
+        }
+    }
+
+    private func propose(_ actions: [KeyValueCommand.Action], completion: @escaping @Sendable (Bool) -> Void) {
+        let count: UInt32 = UInt32(actions.count)
+        var proposal: Proposal = Proposal(
+            payload: CommandList.encode(actions.map { KeyValueCommand(action: $0) }), operations: count,
+            mayForward: false, requiredLevel: FeatureLevel.keyspace
+        ) { [self] result in
+            guard case .success = result else { return completion(false) }
+            state.withLock { $0.commands &+= UInt64(count) }
+            completion(true)
+        }
+        proposal.isChecked = true
+        service.inbox.post(.propose(.keyValue, proposal))
+    }
+}
