@@ -128,6 +128,12 @@ package enum ConfigurationReference {
         - Names are looked up at each new connection, at most twice a second, so a peer may come back at another
           address. While a lookup is slow or fails, the node dials the last address that the name had.
 
+        ## History
+
+        `history` is a setting of the cluster, and the node that leads the key-value group makes the cluster follow its
+        value. So give all nodes the same one. A node without it leaves history as it is. `on` needs the `lsm` engine,
+        and takes effect once all members support feature level 6. `off` forgets the old revisions.
+
         ## Memory and threads
 
         The defaults of `store.memory` and `threads` follow the process's control group (version 1 or 2) and the groups

@@ -47,6 +47,9 @@ package struct NodeOptions: ParsableArguments {
     @Option(help: Setting.engine.flagHelp)
     package var engine: String?
 
+    @Option(help: Setting.history.flagHelp)
+    var history: String?
+
     @Option(help: Setting.compression.flagHelp)
     package var compression: String?
 
@@ -127,7 +130,7 @@ package struct NodeOptions: ParsableArguments {
             (.resp, resp), (.peers, peers), (.peerPort, peerPort), (.join, join ? "true" : nil),
             (.rack, rack), (.transport, transport), (.engine, engine), (.compression, compression), (.io, io),
             (.allocator, allocator), (.storeMemory, storeMemory), (.threads, threads), (.leases, leases),
-            (.stallLimit, stallLimit),
+            (.history, history), (.stallLimit, stallLimit),
             (.heartbeatInterval, heartbeatInterval), (.electionTimeout, electionTimeout),
             (.logRetained, logRetained), (.snapshotRate, snapshotRate),
             (.consoleReports, consoleReports),

@@ -36,6 +36,8 @@ package struct ServerConfiguration: Sendable {
     package var access = AccessSettings()
     package var kafka: KafkaSettings = KafkaSettings()
     package var runtimeOptions = RuntimeOptions()
+    /// Whether the cluster shall keep old revisions of keys; nil leaves it as it is.
+    package var keepsHistory: Bool?
     /// The compression of new files of the lsm engine.
     package var compression = BlockCompression.none
     /// The memory budget of the key-value store, and the size of each group of event loops.
@@ -127,6 +129,10 @@ package struct ServerConfiguration: Sendable {
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
         try readReplication(text)
         try readRuntimeOptions(text)
+        keepsHistory = try text(.history).map { $0 == "on" }
+        if keepsHistory == true, runtimeOptions.engine != .lsm {
+            throw ServerError.configuration("--history on needs --engine lsm: the hash log keeps no order of keys")
+        }
     }
 
     private mutating func readReplication(_ text: (Setting) throws -> String?) throws {

@@ -97,6 +97,10 @@ package struct Setting: Hashable, Sendable {
     package static let engine = Setting(
         "engine", kind: .words(StorageEngineKind.self), standard: "lsm",
         help: "The storage engine for keys: lsm or hashlog.")
+    static let history: Setting = Setting(
+        "history", kind: .word(["off", "on"]), standard: "as the cluster has it; off at first",
+        help: "Whether old revisions of keys are kept, for reads and watches from the past: off or on; the same on all "
+            + "nodes.")
     package static let compression = Setting(
         "compression", kind: .word(BlockCompression.allCases.map(\.name)), standard: "none",
         help: "Compression of the lsm engine's files: none, lz4 (fast) or zstd (smaller); older files stay as they are."
@@ -162,8 +166,8 @@ package struct Setting: Hashable, Sendable {
 
     package static let all: [Setting] =
         [
-            id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, compression, io,
-            allocator, storeMemory, threads,
+            id, address, advertise, port, http, resp, peers, peerPort, join, rack, transport, engine, history,
+            compression, io, allocator, storeMemory, threads,
             leases,
             stallLimit, heartbeatInterval, electionTimeout, logRetained, snapshotRate, featureLevel, fault, data,
             logLevel, logFormat, traceFile, traceSampling, consoleReports,

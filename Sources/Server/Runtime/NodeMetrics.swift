@@ -5,6 +5,7 @@ package import Cluster
 import CoreMetrics
 package import FrontEndKit
 import GroupService
+import KeyValue
 package import Logging
 import Raft
 package import ServerConfig
@@ -82,6 +83,7 @@ package final class NodeMetrics: Sendable {
         if let services = gate.current {
             Self.write(services.brokerStatistics(), to: &text)
             Self.write(services.removals, to: &text)
+            Self.write(services.keyValue.statistics, to: &text)
             if let activity = services.store?.activity { Self.write(activity, to: &text) }
             if let space = services.disk.space { Self.write(space, to: &text) }
         }

@@ -28,9 +28,15 @@ package final class NodeRuntime: Sendable {
     static let maintenanceNiceness: Int32 = 5
     /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
+    /// Nanoseconds for which changes are collected before they are matched with watches.
+    static let watchLinger: UInt64 = 1_000_000
 
     package let inbox: HostInbox
     let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
+    /// Reads that walk many keys, so that point reads don't wait behind them.
+    private let scanning: BlockingPool = BlockingPool(name: "strata-scan", threads: NodeRuntime.readThreads)
+    /// Matches changes of keys with watches.
+    private let watching: BlockingPool = BlockingPool(name: "strata-watch", threads: 1)
     /// Reads log entries for followers and for apply, separately from clients' reads.
     private let fetching = BlockingPool(name: "strata-fetch", threads: 1)
     /// Applies entries for state machines that do file I/O or have a large backlog.
@@ -71,7 +77,7 @@ package final class NodeRuntime: Sendable {
 
     /// The parts of a running node that other threads may use.
     package struct Services: Sendable {
-        var keyValue: any KeyValueBatchService
+        var keyValue: ReplicatedKeyValue
         var broker: any BrokerService & TimeIndexService & LeaderService
         package var topics: any TopicAdministration & TopicValidation
         var consumerGroups: ReplicatedGroups
@@ -108,6 +114,11 @@ package final class NodeRuntime: Sendable {
                 let environment = RuntimeEnvironment(
                     storage: storage, fetching: fetching, applying: applying, snapshotThread: snapshotThread,
                     chunkThreads: chunkThreads, inbox: inbox, transport: transport, maintenance: maintenance)
+                var options: Node.Options = options
+                options.scanning = scanning
+                options.watchMatching = WatchHub.Matching(on: watching) {
+                    MonotonicClock.sleep(until: MonotonicClock.now() + Self.watchLinger)
+                }
                 do throws(NodeError) {
                     let node = try Node(
                         cluster: cluster, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
@@ -118,6 +129,7 @@ package final class NodeRuntime: Sendable {
                     status.catchUp.start()
                     startMaintenance(of: node)
                     startWaking(waitersOf: node)
+                    startUpkeep(of: node)
                     let hashes = NodeStateHash(
                         node: node, inbox: inbox, blocking: hashing, clock: MonotonicClock.now)
                     stateHash.withLock { $0 = hashes }
@@ -154,7 +166,7 @@ package final class NodeRuntime: Sendable {
         for thread in storage { thread.stop() }
         snapshotThread.stop()
         chunkThreads.stop()
-        for pool in [applying, fetching, opening, hashing, blocking] { pool.stop() }
+        for pool in [applying, fetching, opening, hashing, scanning, watching, blocking] { pool.stop() }
     }
 
     private func run(_ node: Node, status: NodeStatusReader, failed: @escaping @Sendable (String) -> Void) {
@@ -174,6 +186,7 @@ package final class NodeRuntime: Sendable {
         // The log writers seal the logs before they stop, so that later damage can't look like an interrupted write.
         node.host.sealLogs()
         node.host.close()
+        node.keyValue.watches?.stop()
     }
 
     /// Starts the thread that times out waiting consumers and producers, maintains logs, and polls consumer groups. It
@@ -190,6 +203,16 @@ package final class NodeRuntime: Sendable {
                 consumerGroups.poll()
                 pause.sleep(nanoseconds: Self.waitersInterval)
             }
+        }
+        threads.withLock { $0.append(thread) }
+    }
+
+    /// Starts the thread that ends keys and leases. It has a thread of its own because it reads the disk.
+    private func startUpkeep(of node: Node) {
+        guard let keeper = node.keyUpkeep else { return }
+        let thread: WorkerThread = WorkerThread(name: "strata-expiry") { [self] in
+            let pause: Wakeup = Wakeup()
+            while !stopping.load(ordering: .relaxed) { pause.sleep(nanoseconds: keeper.poll()) }
         }
         threads.withLock { $0.append(thread) }
     }

@@ -88,6 +88,7 @@ package struct NodeService: Service {
             var options = Node.Options(directory: folder.path, seed: UInt64.random(in: .min ... .max))
             options.partitionsMax = configuration.partitionsMax
             options.engine = runtimeOptions.engine
+            options.history = configuration.keepsHistory
             options.rack = configuration.rack
             options.expectsRegistry = folder.identity.keepsRegistry == true
             options.settings.raft.leaseReads = runtimeOptions.leases == .on
