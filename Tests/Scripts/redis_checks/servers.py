@@ -1,0 +1,63 @@
+"""Starts the two sides of a comparison: a real Valkey or Redis, and a cluster that is ready for Redis's commands."""
+import contextlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from secured_cluster import HOST, Failure, Node, free_port, wait
+from security_checks.part import Part
+
+from .wire import Connection, Reply
+
+
+class Reference(NamedTuple):
+    port: int
+    name: str
+    # Valkey 9 or newer, whose commands and texts Strata has.
+    is_current: bool
+
+
+def usual_reference() -> str:
+    folder = pathlib.Path(os.environ.get("LOADGEN_PEERS") or pathlib.Path.home() / ".local/share/strata/peers")
+    return shutil.which(folder / "bin/valkey-server") or "redis-server"
+
+
+@contextlib.contextmanager
+def reference(program: str) -> Iterator[Reference]:
+    """An empty server that has one database, as Strata has."""
+    described: str = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
+    if not (version := re.match(r"(\w+) server v=((\d+)\S+)", described)):
+        raise Failure(f"{program} is neither Valkey nor Redis")
+    port: int = free_port()
+    with tempfile.TemporaryDirectory(prefix="strata-reference-") as folder:
+        process = subprocess.Popen(
+            [program, "--bind", HOST, "--port", str(port), "--dir", folder, "--save", "", "--databases", "1"],
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        try:
+            wait(f"{program} to answer", lambda: _answers(port))
+            yield Reference(port, f"{version[1]} {version[2]}", version[1] == "Valkey" and int(version[3]) >= 9)
+        finally:
+            process.kill()
+            process.wait()
+
+
+@contextlib.contextmanager
+def strata(part: Part, nodes: int, *flags: str) -> Iterator[list[Node]]:
+    """The nodes, with the leader of the keys last."""
+    with part.cluster(nodes, flags, tls="off") as cluster:
+        for node in cluster.nodes:
+            wait(f"{node.name} to answer EXISTS", lambda node=node: _answers(node.ports["resp"]))
+        yield sorted(cluster.nodes, key=lambda node: node.must("GET", "/status").json()["isLeader"])
+
+
+def _answers(port: int) -> bool:
+    try:
+        with Connection(port) as connection:
+            return connection.call("EXISTS", "key") == Reply(":", 0)
+    except OSError:
+        return False

@@ -1,0 +1,63 @@
+"""A connection that keeps the type of each reply. Redis's libraries hide the differences between types."""
+import socket
+from typing import Any, NamedTuple
+
+from secured_cluster import HOST, WAIT_SECONDS, Failure
+
+Command = tuple[bytes, ...]
+
+
+class Reply(NamedTuple):
+    """`kind` is the first character on the wire. The value is bytes, a number, a list of replies, or None."""
+    kind: str
+    value: Any
+
+    def __repr__(self) -> str:
+        return f"{self.kind}{self.value!r}"[:300]
+
+
+def command(*words: object) -> Command:
+    return tuple(word if isinstance(word, bytes) else str(word).encode() for word in words)
+
+
+def shown(words: Command) -> str:
+    return " ".join(repr(word)[2:-1] if word.isalnum() else repr(word)[1:] for word in words)[:200]
+
+
+class Connection:
+    def __init__(self, port: int) -> None:
+        self._socket: socket.socket = socket.create_connection((HOST, port), WAIT_SECONDS)
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._input = self._socket.makefile("rb")
+
+    def __enter__(self) -> "Connection":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._input.close()
+        self._socket.close()
+
+    def call(self, *words: object) -> Reply:
+        return self.pipeline([command(*words)])[0]
+
+    def pipeline(self, commands: list[Command]) -> list[Reply]:
+        """Sends all commands before it reads a reply."""
+        self._socket.sendall(b"".join(
+            b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+            for words in commands))
+        return [self._read() for _ in commands]
+
+    def _read(self) -> Reply:
+        line: bytes = self._input.readline()
+        if not line:
+            return Reply("closed", None)
+        if not line.endswith(b"\r\n"):
+            raise Failure(f"a reply ends without CR LF: {line!r}")
+        kind, text = chr(line[0]), line[1:-2]
+        if kind == "_" or (kind in "$*" and text == b"-1"):
+            return Reply(kind, None)
+        if kind in "$=":
+            return Reply(kind, self._input.read(int(text) + 2)[:-2])
+        if kind in "*~%":
+            return Reply(kind, [self._read() for _ in range(int(text) * (2 if kind == "%" else 1))])
+        return Reply(kind, int(text) if kind == ":" else text)
