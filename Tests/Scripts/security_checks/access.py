@@ -145,8 +145,8 @@ def revocation(part):
 
 def revoke(part, cluster, name):
     """Opens connections and streams at one node, and takes the right away at the other."""
-    token = cluster.add_user(name, ["write:key:*", "read:topic:orders", "write:topic:orders", "read:cluster"],
-                             password=PASSWORD if name == "password" else None)
+    token = cluster.add_user(name, ["write:key:*", "read:key:*", "read:topic:orders", "write:topic:orders",
+                                    "read:cluster"], password=PASSWORD if name == "password" else None)
     dev_certs(cluster.certificates, "--user", name)
     caller, change, verdict = {
         "token": (Caller(token), ("DELETE", f"/users/{name}/tokens/{token.split('_')[1]}"), UNAUTHENTICATED),
@@ -158,8 +158,8 @@ def revoke(part, cluster, name):
     other, node = cluster.nodes
     consume = RPC("LogBroker.Consume", topic="orders", allow_follower=True)
     wait("the record", lambda: consume(node, caller).messages)
-    web, events = (http.client.HTTPSConnection(HOST, node.ports["http"], timeout=WAIT_SECONDS,
-                                               context=cluster.context(caller.certificate)) for _ in range(2))
+    web, events, watch = (http.client.HTTPSConnection(HOST, node.ports["http"], timeout=WAIT_SECONDS,
+                                                      context=cluster.context(caller.certificate)) for _ in range(3))
 
     def over_http():
         web.request("PUT", "/put?key=k&val=1", headers=dict(caller.metadata))
@@ -183,7 +183,13 @@ def revoke(part, cluster, name):
             next(stream)
         events.request("GET", "/console/events", headers=dict(caller.metadata))
         feed = events.getresponse()
+        watch.request("GET", "/v1/watch/news", headers=dict(caller.metadata))
+        changes = watch.getresponse()
         other.must(*change)
+        other.must("POST", "/set", {"key": "news", "value": "classified"})
+        told = changes.read().decode()
+        part.check(f"a running watch ends without the {name}",
+                   changes.status == 200 and "event: end" in told and "classified" not in told, told)
         wait("the change to arrive", lambda: over_http() == verdict)
         for front_end, write in kept.items():
             part.check(f"an open {front_end} connection loses the {name}", (found := write()) == verdict, found)

@@ -132,7 +132,8 @@ class Command(Request):
 
     def send(self, node, caller):
         cluster = node.cluster
-        words = [*self.words, "--endpoint", node.address("http" if self.words[0] in ("users", "cluster") else "grpc")]
+        is_http = self.words[0] in ("users", "cluster", "get", "set", "scan")
+        words = [*self.words, "--endpoint", node.address("http" if is_http else "grpc")]
         if not caller.is_plain:
             words += ["--ca-file", cluster.authority, *caller.certificate_flags("--cert-file", "--key-file")]
         words += ["--token-file", cluster.secret_file(caller.token)] if caller.token else []

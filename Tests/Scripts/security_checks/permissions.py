@@ -31,6 +31,29 @@ def increments(key):
     return [Curl("POST", "/increment", {"key": key}), Redis("INCR", key), RPC("KeyValue.Increment", key=key.encode())]
 
 
+def transaction(**parts):
+    return Curl("POST", "/v1/txn", parts)
+
+
+def more_reads(key):
+    return [Curl("GET", f"/v1/kv/{key}"), Redis("MGET", "app/other", key), Redis("EXISTS", key), Redis("TTL", key),
+            Redis("STRLEN", key), Command("get", key), transaction(**{"if": [{"key": key, "value": "1"}]}),
+            transaction(**{"else": [{"op": "get", "key": key}]})]
+
+
+def more_writes(key):
+    return [Curl("PUT", f"/v1/kv/{key}?ttl=1h", "1"), Redis("SET", key, "1", "EX", "3600"),
+            Redis("MSET", "app/other", "1", key, "1"), Redis("UNLINK", key), Command("set", key, "1"),
+            transaction(**{"else": [{"op": "put", "key": key, "value": "1"}]})]
+
+
+def lists(prefix):
+    """A watch that is served runs until curl gives up."""
+    return [Curl("GET", f"/v1/kv?prefix={prefix}"), Redis("SCAN", "0", "MATCH", f"{prefix}*"),
+            Redis("KEYS", f"{prefix}*"), Command("scan", "--prefix", prefix),
+            Curl("GET", f"/v1/watch?prefix={prefix}", flags=["--max-time", "2"])]
+
+
 def consumes(topic):
     return [RPC("LogBroker.Consume", topic=topic), RPC("LogBroker.ConsumeBatches", topic=topic),
             RPC("Admin.PreviewRecords", topic=topic), Curl("GET", f"/console/records?topic={topic}"),
@@ -75,6 +98,18 @@ CASES = [
     ("write below a prefix", "writer", writes("app/a") + other_writes("app/b") + increments("app/c")),
     ("write a named key", "writer", writes("exact")),
     ("write beside a prefix", "", writes("App/a") + other_writes("app") + increments("apps")),
+    ("read with revisions", "reader", more_reads("exact") + lists("app/")),
+    ("read other keys with revisions", "", more_reads("exactly") + lists("exact")),
+    ("read all keys", "", [Curl("GET", "/v1/kv?from=app/"), Redis("SCAN", "0"), Redis("DBSIZE"), Redis("RANDOMKEY")]),
+    ("write with revisions", "writer", more_writes("app/d") + [Curl("DELETE", "/v1/kv?prefix=app/d")]),
+    ("write other keys with revisions", "", more_writes("apps") + [Curl("DELETE", "/v1/kv?prefix=exactl")]),
+    ("read by writing", "", [Redis("GETSET", "app/a", "1"), Redis("SET", "app/a", "1", "GET"), Redis("GETDEL", "app/e"),
+                             Redis("COPY", "app/a", "app/e"), Redis("RENAME", "app/e", "app/f")]),
+    ("use leases", "writer", [Curl("POST", "/v1/leases", {"ttl": 3600}), Curl("POST", "/v1/leases/7/renew"),
+                              Curl("DELETE", "/v1/leases/7")]),
+    ("look at leases", "reader writer", [Curl("GET", "/v1/leases"), Curl("GET", "/v1/leases/7?keys=true")]),
+    ("compact history", "", [Curl("POST", "/v1/compact", {"revision": 1})]),
+    ("delete all keys", "", [Curl("DELETE", "/v1/kv?all=true"), Redis("FLUSHDB")]),
     ("use sessions", "writer", [Curl("POST", "/session"), Redis("SESSION", "OPEN"), RPC("KeyValue.OpenSession"),
                                 RPC("KeyValue.CloseSession", client=1)]),
     ("consume", "reader", consumes("orders")),
@@ -142,7 +177,10 @@ def permissions(part):
         run_table(part, node, callers, allowed=False)
         part.check("refused requests have changed nothing", state() == before)
         run_table(part, node, callers, allowed=True)
+        for key in ("exact", "exactly"):
+            node.must("POST", "/set", {"key": key, "value": "1"})
         part.step(check_lists, node, callers)
+        part.step(check_leases, node, callers)
         part.step(check_ways_to_sign_in, cluster)
         part.notes.append(f"{len(requests)} requests, {len(callers)} users")
 
@@ -170,6 +208,18 @@ def check_lists(part, node, callers):
             part.eventually(f"{request} shows {hidden} to the admin", lambda: hidden in request(node, admin).text)
             text = request(node, callers["reader"]).text
             part.check(f"{request} shows {shown} and hides {hidden}", shown in text and hidden not in text, text)
+
+
+def check_leases(part, node, callers):
+    node.must("POST", "/v1/leases", {"id": "8", "ttl": 3600})
+    for key in ("app/held", "salary"):
+        node.must("PUT", f"/v1/kv/{key}?lease=8", "1")
+    text = Curl("GET", "/v1/leases/8?keys=true")(node, callers["reader"]).text
+    part.check("a lease shows only the keys that the user may read", "app/held" in text and "salary" not in text, text)
+    revoke = Curl("DELETE", "/v1/leases/8")
+    part.expect("revoking a lease with another's key", revoke(node, callers["writer"]), DENIED)
+    node.must("DELETE", "/v1/kv/salary")
+    part.expect("revoking a lease with the user's keys", revoke(node, callers["writer"]), OK)
 
 
 def check_ways_to_sign_in(part, cluster):
