@@ -23,21 +23,25 @@ enum FrontEnds {
     /// Lines such as `GET` and `CLIENT SETNAME`: the words that the node answers otherwise than nonsense.
     static func respCommands(of cluster: TestCluster) throws -> Set<String> {
         let nonsense = "nonsense"
-        // The node closes the connection after these: `post` begins an HTTP request, and MULTI is not supported.
+        // Nothing is answered after these: `post` begins an HTTP request, and MULTI queues what follows.
         let closing: Set = ["quit", "post", "multi"]
-        let words = try SourceText.literals(in: "Sources/Server/RESP")
+        // A subcommand's row is named like `client|id`.
+        let words = try Set(SourceText.literals(in: "Sources/Server/RESP").map { $0.replacing(/^\w*\|/, with: "") })
             .filter { $0.wholeMatch(of: /[a-z][a-z-]+/) != nil }.subtracting(closing).sorted()
 
         /// None if the node accepts nonsense after `start`: then a key or a value stands there.
         func knownWords(after start: String) throws -> [String] {
             let replies = try ask(([nonsense] + words).map { start + $0 }, cluster)
             guard replies[0].hasPrefix("-") else { return [] }
+            // Some commands of Redis are known only to be refused.
             return zip(words, replies.dropFirst())
+                .filter { !$1.hasPrefix("-ERR unknown command") && !$1.contains("cluster support disabled") }
                 .filter { word, reply in reply != replies[0].replacing(nonsense, with: word) }.map { start + $0.0 }
         }
         let commands = try knownWords(after: "")
         // `ask` ends with QUIT and fails without it.
-        let all = try ["quit"] + commands + commands.flatMap { try knownWords(after: $0 + " ") }
+        let multi = try ask(["MULTI\r\nDISCARD"], cluster) == ["+OK\r\n+OK\r\n"] ? ["multi"] : []
+        let all = try ["quit"] + multi + commands + commands.flatMap { try knownWords(after: $0 + " ") }
         return Set(all.map { $0.uppercased() })
     }
 

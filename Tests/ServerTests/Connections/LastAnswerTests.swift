@@ -42,10 +42,7 @@ private final class FullSocket: ChannelOutboundHandler {
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         let pipeline = channel.pipeline.syncOperations
         if ending == .respQuit {
-            try pipeline.addHandler(
-                RESPConnection(
-                    requests: FakeStore().layer.requests(on: channel.eventLoop), status: FakeNode(), id: 1,
-                    operations: RESPOperations(RequestMetrics()), authenticator: .off))
+            try pipeline.addHandler(RESPConnection(FakeStore().layer, on: channel.eventLoop))
             try channel.writeInbound(ByteBuffer(string: "QUIT\r\n"))
         } else {
             try pipeline.addHandler(HTTPConnectionHandler())

@@ -127,7 +127,7 @@ import Testing
         ("s\\*", false), ("*x*", false), ("[]save", false),
     ])
     func aPattern(_ pattern: String, _ expected: Bool) {
-        #expect(RESPGlob(Array(pattern.utf8)).matches("save".utf8) == expected)
+        #expect(RESPGlob(anyCase: Array(pattern.utf8)).matches("save".utf8) == expected)
     }
 
     @Test func manyStarsEndSoon() {

@@ -53,31 +53,6 @@ import Testing
         }
     }
 
-    /// redis-py wraps every pipeline in MULTI and EXEC. A command that is answered with an error must have no effect.
-    @Test func aTransactionIsRefusedAsAWhole() async throws {
-        try await withServer { port, store in
-            let answer = try await exchange(
-                "MULTI\r\nSET a 1\r\nEXEC\r\nSET b 2\r\nMULTI\r\nSET c 3\r\nDISCARD\r\nGET b\r\n", port: port)
-            let words = answer.split(separator: "\r\n").map { $0.split(separator: " ")[0] }
-            #expect(words == ["-ERR", "-ERR", "-EXECABORT", "+OK", "-ERR", "-ERR", "+OK", "$1", "2"])
-            #expect(store.value("a") == nil && store.value("b") == Array("2".utf8) && store.value("c") == nil)
-        }
-    }
-
-    /// Pooled clients that wait for the answer to MULTI never send DISCARD, and then reuse the connection.
-    @Test func whoGoesOnAfterARefusedMultiNeedsANewConnection() async throws {
-        try await withServer { port, store in
-            let client = try LoopbackClient(port: port)
-            try await client.send("MULTI\r\n")
-            let refusal = "-ERR there are no transactions here: send the commands without MULTI and EXEC\r\n"
-            #expect(try await client.expect(refusal))
-            try await client.send("SET a 1\r\nSET b 2\r\n")
-            let answer = try await client.receiveAll()
-            #expect(answer.hasPrefix("-ERR not carried out") && answer.split(separator: "\r\n").count == 1)
-            #expect(store.value("a") == nil && store.value("b") == nil)
-        }
-    }
-
     /// Requests and their answers. Without the explicit type, inference takes half a minute.
     private static let conversations: [(String, String)] = [
         ("PING\n", "+PONG\r\n"),
@@ -88,9 +63,8 @@ import Testing
         ("\r\n\r\nPING\r\n", "+PONG\r\n"),
         ("GET missing\r\n", "$-1\r\n"),
         ("DELETE missing\r\n", "+OK\r\n"),
-        ("COMMAND\r\nCOMMAND DOCS\r\n", "*0\r\n*0\r\n"),
         ("SELECT 0\r\n", "+OK\r\n"),
-        ("SELECT 1\r\n", "-ERR DB index is out of range: there is one database, number 0\r\n"),
+        ("SELECT 1\r\n", "-ERR DB index is out of range\r\n"),
         ("CONFIG GET save\r\n", "*2\r\n$4\r\nsave\r\n$0\r\n\r\n"),
         ("CONFIG GET appendonly\r\n", "*2\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n"),
         ("CONFIG GET save appendonly nothing\r\n", "*4\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$4\r\nsave\r\n$0\r\n\r\n"),
@@ -110,15 +84,12 @@ import Testing
         ("CLIENT\r\n", "-ERR wrong number of arguments for 'client' command\r\n"),
         ("CLIENT ID 1\r\n", "-ERR wrong number of arguments for 'client|id' command\r\n"),
         ("CLIENT SETNAME\r\n", "-ERR wrong number of arguments for 'client|setname' command\r\n"),
-        (
-            "CLIENT FLY\r\n",
-            "-ERR unknown subcommand 'FLY'. CLIENT knows ID, INFO, GETNAME, SETNAME, SETINFO, NO-EVICT and NO-TOUCH\r\n"
-        ),
+        ("CLIENT FLY\r\n", "-ERR unknown subcommand 'FLY'. Try CLIENT HELP.\r\n"),
+        ("CLIENT CAPA redirect\r\nREADONLY\r\n", "+OK\r\n+OK\r\n"),
         ("CLIENT NO-EVICT on\r\nCLIENT NO-TOUCH OFF\r\n", "+OK\r\n+OK\r\n"),
-        ("COMMAND COUNT\r\n", ":19\r\n"),
         ("COMMAND COUNT all\r\n", "-ERR wrong number of arguments for 'command|count' command\r\n"),
         ("COMMAND INFO get nosuch\r\n", Self.getAndNoSuchCommand),
-        ("COMMAND DOCS get set\r\n", "*0\r\n"),
+        ("COMMAND DOCS nosuch\r\n", "*0\r\n"),
         ("AUTH default any\r\n", "+OK\r\n"),
         ("AUTH me any\r\n", "-WRONGPASS invalid username-password pair or user is disabled.\r\n"),
         ("ECHO\r\n", "-ERR wrong number of arguments for 'echo' command\r\n"),
@@ -127,8 +98,8 @@ import Testing
         ("DEL\r\n", "-ERR wrong number of arguments for 'del' command\r\n"),
         ("SELECT\r\n", "-ERR wrong number of arguments for 'select' command\r\n"),
         ("QUIT\r\nPING\r\n", "+OK\r\n"),
-        ("HELLO 9\r\n", "-NOPROTO unsupported protocol version: this server speaks 2 and 3\r\n"),
-        ("HELLO 4\r\n", "-NOPROTO unsupported protocol version: this server speaks 2 and 3\r\n"),
+        ("HELLO 9\r\n", "-NOPROTO unsupported protocol version\r\n"),
+        ("HELLO 4\r\n", "-NOPROTO unsupported protocol version\r\n"),
         ("HELLO three\r\n", "-ERR Protocol version is not an integer or out of range\r\n"),
         ("HELLO 3\r\nGET missing\r\n", Self.greeting("%7", 3) + "_\r\n"),
         ("HELLO\r\n", Self.greeting("*14", 2)),
@@ -142,11 +113,12 @@ import Testing
         ("HELLO 3 AUTH default\r\n", "-ERR Syntax error in HELLO option 'AUTH'\r\n"),
         ("HELLO 3 FLY\r\n", "-ERR Syntax error in HELLO option 'FLY'\r\n"),
         ("HELLO 3\r\nCONFIG GET save\r\n", Self.greeting("%7", 3) + "%1\r\n$4\r\nsave\r\n$0\r\n\r\n"),
-        ("HELLO 3\r\nCONFIG GET x*\r\nCOMMAND DOCS\r\n", Self.greeting("%7", 3) + "%0\r\n%0\r\n"),
-        ("FLY me\r\n", "-ERR unknown command 'FLY'\r\n"),
+        ("HELLO 3\r\nCONFIG GET x*\r\nCOMMAND DOCS nosuch\r\n", Self.greeting("%7", 3) + "%0\r\n%0\r\n"),
+        ("FLY me\r\n", "-ERR unknown command 'FLY', with args beginning with: 'me' \r\n"),
+        ("HSET h f v\r\n", "-ERR unknown command 'HSET': Strata has no hashes; it stores strings only\r\n"),
+        ("CLUSTER SLOTS\r\n", "-ERR This instance has cluster support disabled\r\n"),
         ("GET\r\n", "-ERR wrong number of arguments for 'get' command\r\n"),
         ("SET k\r\n", "-ERR wrong number of arguments for 'set' command\r\n"),
-        ("SET k v EX 10\r\n", "-ERR syntax error: SET takes a key and a value, and no options here\r\n"),
         ("*1\r\n$4\r\nPING\r\n*0\r\n*-1\r\n*2\r\n$4\r\nECHO\r\n$2\r\n\r\n\r\n", "+PONG\r\n$2\r\n\r\n\r\n"),
         ("SET a 1\r\nSET b 2\r\nDEL a b c a\r\nGET a\r\n", "+OK\r\n+OK\r\n:2\r\n$-1\r\n"),
         ("INCR n\r\nINCRBY n 41\r\nDECR n\r\nDECRBY n 50\r\n", ":1\r\n:42\r\n:41\r\n:-9\r\n"),
@@ -157,12 +129,12 @@ import Testing
         ("DECRBY n +5\r\n", "-ERR value is not an integer or out of range\r\n"),
         ("INCRBY n 9223372036854775808\r\n", "-ERR value is not an integer or out of range\r\n"),
         ("INCRBY n -9223372036854775808\r\n", ":-9223372036854775808\r\n"),
-        ("DECRBY n -9223372036854775808\r\n", "-ERR value is not an integer or out of range\r\n"),
+        ("DECRBY n -9223372036854775808\r\n", "-ERR decrement would overflow\r\n"),
         ("SESSION OPEN\r\nSESSION CLOSE 77\r\n", ":77\r\n+OK\r\n"),
         ("SESSION 77 SEQ 1 SET a b\r\nSESSION 77 seq 2 ack 1 INCR n\r\nGET a\r\n", "+OK\r\n:1\r\n$1\r\nb\r\n"),
         ("SET a 1\r\nSESSION 77 SEQ 1 DEL a b\r\nGET a\r\n", "+OK\r\n:1\r\n$-1\r\n"),
         ("SESSION 77 SEQ 1 DEL\r\n", "-ERR wrong number of arguments for 'del' command\r\n"),
-        ("SESSION 77 SEQ 1 GET a\r\n", "-ERR a session's write is SET, DEL, DELETE, INCR, INCRBY, DECR or DECRBY\r\n"),
+        ("SESSION 77 SEQ 1 GET a\r\n", "-ERR a session takes a command that writes, such as SET, DEL or INCR\r\n"),
         ("SESSION +77 SEQ 1 SET a b\r\n", Self.sessionSyntax), ("SESSION 77 SEQ 01 SET a b\r\n", Self.sessionSyntax),
         ("SESSION x SEQ 1 SET a b\r\n", Self.sessionSyntax), ("SESSION 77 SEQ 1 ACK 1\r\n", Self.sessionSyntax),
         ("GET \"\"\r\n", "-ERR the key is empty; give one of 1 to 65536 bytes\r\n"),
@@ -178,7 +150,7 @@ import Testing
 
     private static let getAndNoSuchCommand =
         "*2\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n"
-        + "*0\r\n*0\r\n*0\r\n*0\r\n*-1\r\n"
+        + "*3\r\n+@read\r\n+@string\r\n+@fast\r\n*0\r\n*0\r\n*0\r\n$-1\r\n"
 
     private static let sessionSyntax =
         "-ERR syntax error: SESSION OPEN, SESSION CLOSE client, or SESSION client SEQ n [ACK m] and a write\r\n"
@@ -412,6 +384,11 @@ import Testing
         try await withServer { port, _ in
             let answer = try await exchange("INFO\r\n", port: port)
             #expect(answer.contains("node_id:node1\r\n") && answer.contains("role:master\r\n"))
+            for field in [
+                "redis_version:7.2.4", "arch_bits:64", "tcp_port:\(port)", "connected_clients:1", "loading:0",
+            ] {
+                #expect(answer.contains("\r\n\(field)\r\n"), "\(field)")
+            }
         }
     }
 

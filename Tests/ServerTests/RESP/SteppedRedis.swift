@@ -1,0 +1,84 @@
+// RESP connections to a real store of one node, without sockets or threads. The test moves the clock.
+import Cluster
+import KeyValue
+import NIOCore
+import NIOEmbedded
+import SteppedNodes
+import StrataNode
+import Testing
+
+@testable import FrontEndKit
+@testable import RESPFrontEnd
+
+extension RESPConnection {
+    /// A connection of a listener without users.
+    convenience init(_ layer: RequestLayer, on loop: any EventLoop, cursors: RESPCursors = RESPCursors()) {
+        let metrics = RequestMetrics()
+        self.init(
+            requests: layer.requests(on: loop),
+            information: RESPInformation(node: FakeNode(), metrics: metrics, connectionsMax: 10), cursors: cursors,
+            id: 1,
+            operations: RESPOperations(metrics), authenticator: .off)
+    }
+}
+
+final class SteppedRedis {
+    let node: SteppedNode
+    private let loop = EmbeddedEventLoop()
+    private let layer: RequestLayer
+    private let cursors = RESPCursors()
+    private var channels: [Int: EmbeddedChannel] = [:]
+
+    init(_ node: SteppedNode? = nil) throws {
+        self.node = try node ?? SteppedNode()
+        let store = self.node.keys
+        layer = RequestLayer { .success(store) }
+    }
+
+    deinit {
+        for channel in channels.values { _ = try? channel.finish(acceptAlreadyClosed: true) }
+    }
+
+    private func channel(_ number: Int) throws -> EmbeddedChannel {
+        if let channel = channels[number] { return channel }
+        let channel = EmbeddedChannel(handler: RESPConnection(layer, on: loop, cursors: cursors), loop: loop)
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        channels[number] = channel
+        return channel
+    }
+
+    /// Sends bytes at once, and returns the answers to all of them.
+    func exchange(_ text: String, on number: Int = 0) throws -> String {
+        let (channel, end) = (try channel(number), "$7\r\nthe end\r\n")
+        try channel.writeInbound(ByteBuffer(string: text + "ECHO \"the end\"\r\n"))
+        var answers = ""
+        for _ in 0..<20_000 {
+            loop.run()
+            while let part = try channel.readOutbound(as: ByteBuffer.self) { answers += String(buffer: part) }
+            if answers.hasSuffix(end) { return String(answers.dropLast(end.count)) }
+            node.run(milliseconds: 1)
+        }
+        Issue.record("the answers did not end: \(answers.suffix(200))")
+        return answers
+    }
+
+    /// Sends inline commands, which `; ` separates, as one pipeline. Returns the lines of the answers, separated by
+    /// spaces and without the lengths of bulk strings. It must not end inside MULTI.
+    @discardableResult
+    func ask(_ commands: String, on number: Int = 0) throws -> String {
+        Self.brief(try exchange(commands.split(separator: "; ").map { $0 + "\r\n" }.joined(), on: number))
+    }
+
+    /// Sends one command that may be too long for a line.
+    func ask(words: [String]) throws -> String { Self.brief(try exchange(Self.encode(words))) }
+
+    static func encode(_ words: [String]) -> String {
+        "*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
+    }
+
+    static func brief(_ answers: String) -> String {
+        answers.split(separator: "\r\n" as Character).compactMap { line -> String? in
+            line == "$-1" ? "nil" : line == "$0" ? "''" : line.hasPrefix("$") ? nil : String(line)
+        }.joined(separator: " ")
+    }
+}
