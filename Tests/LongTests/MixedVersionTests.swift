@@ -44,6 +44,40 @@ import Testing
         for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
     }
 
+    /// The level rises with the last node. The store begins to keep revisions while the client writes.
+    @Test(arguments: ["lsm", "hashlog"])
+    func newCommandsWaitForTheLastNodeAndThenNothingIsLost(engine: String) async throws {
+        let cluster = try TestCluster()
+        let old = try lastRelease(folder: cluster.folder.path)
+        let options = ["--engine", engine, "--log-retained", "65536"]
+        for node in cluster.nodes { (node.executable, node.extraArguments) = (old, options) }
+        try cluster.start()
+        let (first, write) = (cluster.nodes[0], "-X PUT -d held 'HOST/v1/kv/lock?ttl=1h'")
+        let level = try settledLevel(first)
+        let load = try await NumberedLoad(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" })
+        try await load.run {
+            for node in cluster.nodes {
+                // Keys with revisions need level 6.
+                if node !== first, level < 6 {
+                    let refused = try first.curl(write)
+                    #expect(refused.status != 200 && refused.body.contains("feature level 6"), "\(refused)")
+                }
+                try node.stopWell()
+                node.executable = Program.server
+                try await bringBack(node, under: load)
+            }
+            try eventually("new commands are taken", seconds: 60) { try first.curl(write).status == 200 }
+            // Each node recovers records with and without revisions, and leads.
+            for node in cluster.nodes {
+                try node.kill()
+                try await bringBack(node, under: load)
+            }
+        }
+        try await load.checkAndClose()
+        for node in cluster.nodes { #expect(try node.get("lock") == "held") }
+        for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
+    }
+
     /// Writes go on without the node, then with it as a follower, and then with it as the leader of every group.
     private func bringBack(_ node: TestNode, under load: NumberedLoad) async throws {
         try await load.waitForProgress()

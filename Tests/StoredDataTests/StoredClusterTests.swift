@@ -32,6 +32,9 @@ import Testing
         try await opened.retrySessionWrites()
         try await opened.retryIdempotentBatches()
         try await opened.compareKeys()
+        try await opened.beginRevisions()
+        try await opened.retrySessionWrites()
+        try await opened.compareKeys()
         try await opened.compareTopics()
         try await opened.compareGroups()
         if !opened.contents.users.isEmpty {
