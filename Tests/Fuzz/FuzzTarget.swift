@@ -14,7 +14,7 @@ struct FuzzTarget {
         return try treeTargets(corpus) + logTargets(corpus) + hashLogTargets(corpus) + segmentTargets(corpus)
             + identityTargets(corpus) + recordTargets() + peerTargets() + nodeTargets() + commandTargets()
             + serverTargets() + grpcTargets() + walTargets(corpus)
-            + streamTargets() + jsonTargets() + kafkaTargets()
+            + streamTargets() + jsonTargets() + kafkaTargets() + keyspaceTargets()
     }
 }
 

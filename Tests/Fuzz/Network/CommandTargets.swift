@@ -31,7 +31,7 @@ func commandTargets() -> [FuzzTarget] {
                 kind: kind, directory: "data", fileSystem: system, options: options)
             defer { store.close() }
             let machine = try KeyValueMachine(store: store, clock: { 1_000_000_000 })
-            try apply(PeerCorpus.keyValueCommands, to: machine, &mutator) { payload in
+            try apply(PeerCorpus.keyValueCommands + KeyspaceCorpus.commands, to: machine, &mutator) { payload in
                 CommandList.isList(payload)
                     ? CommandList.decode(payload) != nil : (try? WriteBatch(validating: Array(payload))) != nil
             }
