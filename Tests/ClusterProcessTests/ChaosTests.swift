@@ -32,6 +32,19 @@ extension ProcessTests {
             #expect(result.output.contains(": 0 lost, 0 corrupt"), "\(result.output)")
         }
 
+        /// The run waits for its leases and watchers, so a slow machine only makes the history shorter.
+        @Test func transactionsLeasesAndWatchesSurviveKillsAndClockJumps() throws {
+            let folder = try TemporaryFolder()
+            let result = try Program.shell(
+                "LoadGen chaos --duration 5 --no-write --debug-ok --seed 2 --faults kill,clock-forth --history on "
+                    + "--log-retained 65536 2>&1",
+                folder: folder.path, seconds: Self.runSecondsMax)
+            #expect(result.status == 0, "\(result.output)")
+            #expect(result.output.contains(" events: no anomaly"), "\(result.output)")
+            #expect(!result.output.contains("keyspace: 0 commits"), "\(result.output)")
+            #expect(!result.output.contains(", 0 events"), "\(result.output)")
+        }
+
         @Test func partitionsFindLeadersAfterAKillAndARestart() throws {
             let folder = try TemporaryFolder()
             let result = try Program.shell(

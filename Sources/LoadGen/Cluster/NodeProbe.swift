@@ -3,7 +3,7 @@ package import AsyncHTTPClient
 import Foundation
 package import LoadCore
 import NIOCore
-import NIOHTTP1
+package import NIOHTTP1
 import NIOSSL
 import StrataClient
 
@@ -86,6 +86,19 @@ package struct NodeProbe: Sendable {
         guard !answer.isOK else { return nil }
         let problem = try? JSONDecoder().decode(Problem.self, from: Data(answer.body))
         return problem?.error ?? "\(address) refuses it without a reason"
+    }
+
+    /// A request with this node's address and access, for a client that keeps its connections.
+    package func request(_ method: HTTPMethod, _ path: String) -> HTTPClientRequest {
+        let access: ClusterAccess = access ?? .current
+        var request: HTTPClientRequest = HTTPClientRequest(
+            url: "\(access.tls == nil ? "http" : "https")://\(address)\(path)")
+        request.method = method
+        request.tlsConfiguration = access.tls?.configuration
+        if let field = access.authorization, access.mayConnect(to: address) {
+            request.headers.add(name: "Authorization", value: field)
+        }
+        return request
     }
 
     /// Nil when the request can't be sent, fails, or is not answered in time.

@@ -6,6 +6,8 @@ package struct StateHashes: Hashable, Sendable {
     private struct Answer: Decodable {
         var applied: UInt64
         var hash: String
+        /// Covers the reserved rows: sessions, revisions, deadlines, leases and history.
+        var sessions: String?
     }
 
     /// The groups that the first node's metrics list.
@@ -14,6 +16,9 @@ package struct StateHashes: Hashable, Sendable {
 
     /// By node, then by group: `<applied index>:<hash>`.
     package private(set) var byNode: [String: [String: String]] = [:]
+
+    /// By group, the hashes of the reserved rows that the nodes gave.
+    private var reserved: [String: Set<String?>] = [:]
 
     package init() {}
 
@@ -30,6 +35,7 @@ package struct StateHashes: Hashable, Sendable {
                     let answer = try? JSONDecoder().decode(Answer.self, from: Data(body))
                 else { continue }
                 hashes.byNode[node.name, default: [:]][group] = "\(answer.applied):\(answer.hash)"
+                hashes.reserved[group, default: []].insert(answer.sessions)
             }
         }
         return hashes
@@ -41,8 +47,10 @@ package struct StateHashes: Hashable, Sendable {
     /// Every node gave a hash of every group, and they are equal.
     package var agree: Bool {
         guard let first = byNode.first?.value, !groups.isEmpty, first.count == groups.count else { return false }
-        return byNode.count == nodes && byNode.values.allSatisfy { $0 == first }
+        return byNode.count == nodes && byNode.values.allSatisfy { $0 == first } && reservedAgree
     }
+
+    private var reservedAgree: Bool { reserved.values.allSatisfy { $0.count == 1 } }
 
     package var summary: String {
         guard isKnown else { return "no node gave one" }
@@ -52,5 +60,6 @@ package struct StateHashes: Hashable, Sendable {
                 .joined(separator: " ")
         }
         return (agree ? "equal on \(nodes) nodes: " : "DIFFERENT: ") + states.joined(separator: ", ")
+            + (reservedAgree ? "" : "; the hashes of sessions, leases and history differ")
     }
 }

@@ -82,6 +82,12 @@ struct ChaosCommand: ParsableCommand, LabCommand {
             """)
     var faults: String?
 
+    @Option(help: "The servers' --history: on or off.", transform: TypedValue.word)
+    var history: String?
+
+    @Option(help: "The servers' --log-retained. With 65536, a node that was away comes back by snapshot.")
+    var logRetained: String?
+
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .chaos }
@@ -90,6 +96,8 @@ struct ChaosCommand: ParsableCommand, LabCommand {
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         if let faults { plan.chaosFaults = try ChaosFault.parse(faults) }
+        if let history { plan.serverArguments += ["--history", history] }
+        if let logRetained { plan.serverArguments += ["--log-retained", logRetained] }
         guard let minutes else { return }
         guard minutes > 0, minutes <= Self.minutesMax else {
             throw LoadGenError.usage("--minutes must be above 0 and at most \(NumberText.fixed(Self.minutesMax, 0))")

@@ -54,7 +54,7 @@ package struct FaultSpan: Hashable, Sendable {
     package var from: UInt64
     package var until: UInt64
     /// When every node had caught up, or when the nemesis stopped waiting for that.
-    var recovered: UInt64
+    package var recovered: UInt64
     package var note: String?
     var catchUp: ChaosResult.CatchUp?
 

@@ -1,5 +1,5 @@
-// Chaos: runs writes, records and contended registers under seeded faults. Then checks that all nodes have the same
-// state, that the history is linearizable, and that nothing was lost.
+// Chaos: runs writes, records, contended registers, transactions, leases and watches under seeded faults. Then checks
+// that all nodes have the same state, that the histories are consistent, and that nothing was lost.
 import Base
 import Foundation
 package import LabCluster
@@ -43,6 +43,7 @@ extension Suite {
         report.chaos = result
         report.checks += result.checks
         if failure != nil { cluster.keepData() }
+        load.keyspace.stop(settling: failure == nil)
         do throws(LoadGenError) {
             try load.finish(into: self, started)
         } catch {
@@ -51,6 +52,7 @@ extension Suite {
         watchNodes()
         judge(load.registers.history)
         save(load.registers.history, in: cluster)
+        judge(load.keyspace.history, faults: nemesis.spans, in: cluster)
         if let failure {
             // The cluster failed, so the records can't be read back.
             judge(load.records.verdictSoFar)
@@ -98,6 +100,19 @@ extension Suite {
         try? Data(text.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/history.tsv"))
     }
 
+    /// Adds the keyspace checker's verdict to the report. A history with an anomaly is kept beside the servers' logs.
+    private func judge(_ recorded: KeyspaceHistory, faults: [FaultSpan], in cluster: EmbeddedCluster) {
+        var history: KeyspaceHistory = recorded
+        history.clockFaults = faults.filter(\.fault.needsFalseClock).map { $0.from...max($0.from, $0.recovered) }
+        let verdict: KeyspaceVerdict = KeyspaceChecker.check(history)
+        progress.say(verdict.line)
+        for example in verdict.examples { progress.say("  \(example)") }
+        report.checks.append(verdict.check)
+        guard !verdict.isClean else { return }
+        cluster.keepData()
+        try? Data(history.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/keyspace.tsv"))
+    }
+
     /// All nodes must come to the same state at the same index.
     private func converge(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let seconds = Nemesis.recoverySeconds
@@ -122,6 +137,8 @@ extension Suite {
 final class ChaosLoad {
     let registers: HistoryRecorder
     let records: RecordLogWorkload
+    let keyspace: KeyspaceWorkload
+    private let transacting: Task<Void, any Error>
     private let stop = OpenLoopControl()
     private let control = OpenLoopControl()
     private let clients: Task<Void, any Error>
@@ -143,6 +160,11 @@ final class ChaosLoad {
         let records = suite.recordLogWorkload(seconds: suite.plan.chaosSeconds)
         self.records = records
         writing = Task { try await records.run(endpoints: endpoints) }
+        let keyspace: KeyspaceWorkload = KeyspaceWorkload(
+            nodes: cluster.nodes.map(\.probe), prefix: "keyspace-\(suite.codec.tagText)/", seed: seed,
+            seconds: suite.plan.chaosSeconds, hasOrder: suite.report.identity.engine != "hashlog")
+        self.keyspace = keyspace
+        transacting = Task { try await keyspace.run() }
         let plan = suite.chaosRecords(stop)
         ingestPlan = plan
         ingest = Task { try await IngestScenario.run(plan, live: LiveCounters()) }
@@ -154,7 +176,7 @@ final class ChaosLoad {
     /// When writes were acknowledged.
     func acknowledged(since time: UInt64) -> [UInt64] { control.acknowledgements(since: time).map(\.completed) }
 
-    /// Stops the load and adds its ledgers and results to `suite`.
+    /// Stops the load and adds its ledgers and results to `suite`. The caller has stopped `keyspace`.
     func finish(into suite: Suite, _ started: UInt64) throws(LoadGenError) {
         registers.stop()
         records.stop()
@@ -168,6 +190,7 @@ final class ChaosLoad {
         suite.ledgers.append(written.ledger)
         try Blocking.run { try await clients.value }
         try Blocking.run { try await writing.value }
+        try Blocking.run { [transacting] in try await transacting.value }
         let rate = Double(written.counts.ok) / seconds
         var result = ScenarioResult(
             scenario: "chaos", operation: "put",
