@@ -135,6 +135,44 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         #expect(try replica.records().isEmpty)
     }
 
+    @Test(arguments: bothEngines, [false, true])
+    func aKeyThatIsRewrittenBlindlyHasFewDueRowsAndEndsOnTime(engine: StorageEngineKind, asRequest: Bool) throws {
+        let replica = try KeyspaceReplica(engine)
+        let life: Int64 = 3_600_000
+        let write =
+            asRequest
+            ? request(put(1, expiry: .after(milliseconds: life)))
+            : .expiringWrite(try WriteBatch(writing: [([1], [1])]), milliseconds: life)
+        // Twenty times the time to live.
+        for round in 0..<4000 {
+            replica.now += 18_001
+            try replica.apply(write)
+            try replica.keepUp()
+            if round.isMultiple(of: 500) { try #require(try replica.rowCount("due/") <= 20) }
+        }
+        let revision = try replica.keys().revision
+        replica.now += life
+        try replica.keepUp()
+        #expect(try replica.records().count == 1)
+        replica.now += 1
+        try replica.keepUp()
+        #expect(replica.events(from: revision + 1)?.map(\.kind) == [.delete])
+        #expect(try replica.rowCount("due/") == 0)
+    }
+
+    @Test func aRoundedDueRowStandsForItsDeadline() {
+        var times: Set<Int64> = []
+        for key in UInt8.min...UInt8.max {
+            for life: Int64 in [60_001, 86_400_000, .max - 5] {
+                let rounded = DuePosition([key], deadline: 5 + life).rounded(at: 5)
+                #expect((0...life / 8).contains(5 + life - rounded.deadline))
+                #expect(rounded.deadline == 5 + life || rounded.mayStand(for: 5 + life))
+                if life == 86_400_000 { times.insert(rounded.deadline) }
+            }
+        }
+        #expect(times.count > 200)
+    }
+
     @Test func theLongestKeysHaveDeadlinesLeasesAndHistory() throws {
         let replica = try KeyspaceReplica()
         let key = [UInt8](repeating: 0, count: KeyValueLimits.keyBytesMax)

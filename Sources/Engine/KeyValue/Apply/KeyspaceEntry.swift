@@ -80,7 +80,7 @@ struct KeyspaceEntry {
         state.revision += 1
         let header: RecordHeader = RecordHeader(modRevision: state.revision, deadline: deadline)
         rows.batch.putRecord(key: key, header: header, marker: state.marker, value: value)
-        if let deadline { putDue(key, deadline: deadline) }
+        if let deadline { putDue(key, deadline: deadline, isBlind: true) }
         events.put(key: key, value: value, revision: state.revision, deadline: deadline)
     }
 
@@ -184,15 +184,19 @@ struct KeyspaceEntry {
     }
 
     private mutating func expire(_ keys: [DueKey]) throws(KeyspaceError) {
-        var stale: [DueKey] = []
         for due in keys where !writer.hasFilledStep {
             guard KeyValueLimits.check(key: due.key) == nil else { throw Self.forbidden }
             let record: KeyRecord? = try writer.record(of: due.key, at: nil)
             if let record, record.isExpired(at: now) { try writer.delete(record) }
             // The row of the record's own deadline goes with the record.
-            if due.deadline < now, due.deadline != record?.deadline { stale.append(due) }
+            guard due.deadline < now, due.deadline != record?.deadline else { continue }
+            rows.batch.deleteRow(key: due.row)
+            guard let deadline = record?.deadline, deadline >= now, due.position.mayStand(for: deadline) else {
+                continue
+            }
+            // The buffer is copied.
+            due.key.withUnsafeBytes { putDue($0, deadline: deadline, isBlind: false) }
         }
-        for due in stale { rows.batch.deleteRow(key: due.row) }
         commit()
         state.firstDue = try StoredKeyspace(rows: rows, state: state).nextDue()
     }
@@ -252,8 +256,10 @@ struct KeyspaceEntry {
         }
         if old?.deadline != new?.deadline {
             if let deadline = old?.deadline { rows.batch.deleteRow(key: KeyspaceRows.due(key, deadline: deadline)) }
-            // The buffer is copied.
-            if let deadline = new?.deadline { key.withUnsafeBytes { putDue($0, deadline: deadline) } }
+            if let deadline = new?.deadline {
+                // The buffer is copied.
+                key.withUnsafeBytes { putDue($0, deadline: deadline, isBlind: !change.wasRead) }
+            }
         }
         let (oldLease, newLease): (Int64, Int64) = (old?.lease ?? 0, new?.lease ?? 0)
         guard oldLease != newLease else { return }
@@ -261,8 +267,9 @@ struct KeyspaceEntry {
         if newLease != 0 { rows.batch.putRow(key: KeyspaceRows.attached(key, to: newLease), value: []) }
     }
 
-    private mutating func putDue(_ key: UnsafeRawBufferPointer, deadline: Int64) {
-        let position: DuePosition = DuePosition(key, deadline: deadline)
+    private mutating func putDue(_ key: UnsafeRawBufferPointer, deadline: Int64, isBlind: Bool) {
+        var position: DuePosition = DuePosition(key, deadline: deadline)
+        if isBlind { position = position.rounded(at: now) }
         KeyspaceRows.due(key, at: position, into: &dueRow)
         rows.batch.putRow(key: dueRow, value: [])
         state.noteDue(position)
