@@ -113,7 +113,8 @@ private struct Script {
     mutating func step() throws -> Step {
         let (key, other, value) = (key(), key(), value())
         let lease = Int64(1 + random.below(3))
-        switch random.below(16) {
+        let kind = random.below(16)
+        switch kind {
         case 0, 1:
             let (batch, numbers) = try plain()
             return Step(action: .write(batch), numbers: numbers)
@@ -166,6 +167,13 @@ private struct Script {
             return done(
                 [.put(KeyPut(key: key, value: value)), .delete(.prefix([97]))],
                 [Self.written, .deleted(count: live.count, previous: [])])
+        default: return otherStep(kind, key: key, other: other, lease: lease)
+        }
+    }
+
+    /// A step about leases, upkeep, history or all keys.
+    private mutating func otherStep(_ kind: Int, key: [UInt8], other: [UInt8], lease: Int64) -> Step {
+        switch kind {
         case 11:
             guard model.leases[lease] == nil else {
                 model.leases[lease] = model.time + 1000
@@ -281,11 +289,13 @@ private func ordered(_ events: [KeyEvent]) -> [KeyEvent] {
             #expect(crashing.machine.status.state == leader.machine.status.state)
             try compare(leader, with: script.model, since: before, &script.random)
         }
+        try expectNothingLeftOfEndedKeys(on: leader, script.model)
+    }
 
-        // In the end nothing is left of keys that ended.
+    private func expectNothingLeftOfEndedKeys(on leader: KeyspaceReplica, _ model: Model) throws {
         (leader.time, leader.now) = (leader.time + 100_000, leader.now + 100_000)
         try leader.keepUp()
-        #expect(try leader.records() == script.model.sorted.filter { $0.lease == 0 && $0.deadline == nil })
+        #expect(try leader.records() == model.sorted.filter { $0.lease == 0 && $0.deadline == nil })
         #expect(try ["due/", "lease/", "attached/"].map(leader.rowCount) == [0, 0, 0])
         leader.time += 100_000
         try leader.keepUp()

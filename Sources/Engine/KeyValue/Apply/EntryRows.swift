@@ -16,7 +16,7 @@ final class EntryRows: RowSource {
     private let store: any KeyValueStore
     var batch: WriteBatch = WriteBatch()
     /// Reads throw a refusal once ``work`` is beyond this.
-    var limit: Work?
+    private(set) var limit: Work?
 
     /// The last write of each key, for the batch's bytes before `indexedBytes`.
     private var writes: [Write] = []
@@ -42,6 +42,9 @@ final class EntryRows: RowSource {
 
     /// The store's sequence of the batch's next operation.
     var nextSequence: UInt64 { store.lastSequence + 1 + UInt64(batch.count) }
+
+    /// Limits the further work to `allowance`; nil lifts the limit.
+    func allow(_ allowance: Work?) { limit = allowance.map { work + $0 } }
 
     /// Prepares for the next entry.
     func removeAll() {
@@ -114,7 +117,7 @@ final class EntryRows: RowSource {
         while continues, next < own.count { try visitOwn() }
     }
 
-    private func count(rows: Int, bytes: Int) throws(KeyspaceError) {
+    func count(rows: Int, bytes: Int) throws(KeyspaceError) {
         rowsRead += rows
         bytesRead += bytes
         guard let limit, rowsRead > limit.rowsRead || bytesRead > limit.bytesRead else { return }

@@ -126,8 +126,8 @@ struct KeyspaceEntry {
         let work: Work = rows.work
         let isCrowded: Bool = work.exceeds(limits.entry)
         if isCrowded, work.exceeds(limits.entry + limits.entry), request.readsStore || state.hasHistory { return nil }
-        rows.limit = work + (isCrowded ? limits.smallRequest : limits.request)
-        defer { rows.limit = nil }
+        rows.allow(isCrowded ? limits.smallRequest : limits.request)
+        defer { rows.allow(nil) }
         begin()
         var outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
