@@ -1,5 +1,5 @@
-// Finds the watchers of a changed key. A change that nobody watches costs one hash lookup and one search of a tree,
-// however many watchers there are. Watchers of the same range form a group, and share its events.
+// Finds the watchers of a changed key. A change that nobody watches costs one hash of its key, and one search of a tree
+// if there are watches of other intervals than prefixes. Watchers of the same range form a group, and share its events.
 
 /// The watchers by their ranges.
 struct WatchIndex: Sendable {
@@ -20,7 +20,7 @@ struct WatchIndex: Sendable {
 
     private struct Group {
         var watchers: [UInt64] = []
-        /// The handle in `spans`, if the range is one.
+        /// The handle in `spans`, if the range is there.
         var span: Int?
     }
 
@@ -30,8 +30,7 @@ struct WatchIndex: Sendable {
     private var groups: [Group] = []
     private var free: [Int] = []
     private var byRange: [KeyRange: Int] = [:]
-    /// By the key's hash, so that a lookup needs no copy of the key.
-    private var keys: [Int: [(range: KeyRange, group: Int)]] = [:]
+    private var prefixes: PrefixTable = PrefixTable()
     private var spans: SpanTree = SpanTree()
 
     mutating func add(_ watcher: UInt64, of range: KeyRange) {
@@ -41,8 +40,8 @@ struct WatchIndex: Sendable {
         byRange[range] = group
         groups[group].watchers = [watcher]
         switch range {
-        // The bytes are only hashed.
-        case .key(let key): keys[key.withUnsafeBytes(Self.hash), default: []].append((range, group))
+        case .key(let key): prefixes.insert(key, isPrefix: false, value: group)
+        case .span(let from, _) where range == .prefix(from): prefixes.insert(from, isPrefix: true, value: group)
         case .span(let from, let to): groups[group].span = spans.insert(from: from, to: to, value: group)
         }
     }
@@ -53,12 +52,10 @@ struct WatchIndex: Sendable {
         }
         groups[group].watchers.remove(at: place)
         guard groups[group].watchers.isEmpty else { return }
-        if let span: Int = groups[group].span { spans.remove(span) }
-        if case .key(let key) = range {
-            // The bytes are only hashed.
-            let hash: Int = key.withUnsafeBytes(Self.hash)
-            keys[hash]?.removeAll { $0.group == group }
-            if keys[hash]?.isEmpty == true { keys[hash] = nil }
+        switch (range, groups[group].span) {
+        case (_, let span?): spans.remove(span)
+        case (.key(let key), nil): prefixes.remove(key, isPrefix: false, value: group)
+        case (.span(let from, _), nil): prefixes.remove(from, isPrefix: true, value: group)
         }
         groups[group] = Group()
         byRange[range] = nil
@@ -96,15 +93,7 @@ struct WatchIndex: Sendable {
     }
 
     private func forEachGroup(of key: UnsafeRawBufferPointer, _ body: (Int) -> Void) {
-        if !keys.isEmpty, let candidates: [(range: KeyRange, group: Int)] = keys[Self.hash(key)] {
-            for candidate in candidates where candidate.range.contains(bytes: key) { body(candidate.group) }
-        }
+        prefixes.forEach(matching: key, body)
         spans.forEach(containing: key, body)
-    }
-
-    private static func hash(_ key: UnsafeRawBufferPointer) -> Int {
-        var hasher: Hasher = Hasher()
-        hasher.combine(bytes: key)
-        return hasher.finalize()
     }
 }
