@@ -30,12 +30,14 @@ package protocol KeyValueBatchService: KeyspaceService {
         _ keys: [[UInt8]], bytesMax: Int, completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void)
 
     /// Serves a confirmed request that can't write, if it names a few keys that are all in memory.
-    /// - Returns: nil if ``read(_:completion:)`` must serve it.
+    /// - Returns: nil if ``read(_:unless:completion:)`` must serve it.
     func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer?
 
     /// Serves a confirmed request that can't write, on a thread that may block.
+    /// - Parameter isAbandoned: asked on that thread, before the read and during a long one. True makes it fail.
     func read(
-        _ request: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)
+        _ request: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)
 
     /// Completes when the local store is fresh enough and has revisions, so that a watch can begin.
     func prepareWatch(

@@ -8,6 +8,7 @@ extension ReplicatedKeyValue: KeyspaceService {
     static let fewKeysBytesMax: Int = 8192
     /// The most records of a page that is read on the threads of point reads.
     static let shortPageRecordsMax: Int = 1000
+    private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 
     package func perform(
         _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
@@ -15,7 +16,9 @@ extension ReplicatedKeyValue: KeyspaceService {
     ) {
         if let refusal = refusal(of: request) { return completion(.success(refusal)) }
         guard request.canWrite else {
-            return afterConfirming(consistency, orFail: completion) { self.read(request, completion: completion) }
+            return afterConfirming(consistency, orFail: completion) {
+                self.read(request, unless: { false }, completion: completion)
+            }
         }
         if let problem = session?.problem { return completion(.failure(problem)) }
         propose(requests: [request], session: session) { completion($0[0]) }
@@ -41,13 +44,16 @@ extension ReplicatedKeyValue: KeyspaceService {
     }
 
     package func read(
-        _ request: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+        _ request: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
         guard let store else { return completion(.failure(Self.outOfService)) }
         guard status.state != nil else {
-            return beginRevisions(orFail: completion) { self.read(request, from: store, completion: completion) }
+            return beginRevisions(orFail: completion) {
+                self.read(request, from: store, unless: isAbandoned, completion: completion)
+            }
         }
-        read(request, from: store, completion: completion)
+        read(request, from: store, unless: isAbandoned, completion: completion)
     }
 
     package func prepareWatch(
@@ -88,18 +94,20 @@ extension ReplicatedKeyValue: KeyspaceService {
     }
 
     private func read(
-        _ request: KeyspaceRequest, from store: any KeyValueStore,
+        _ request: KeyspaceRequest, from store: any KeyValueStore, unless isAbandoned: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
         let isAccepted: Bool = (Self.mayTakeLong(request) ? scanning : blocking).offer { [self] in
+            guard !isAbandoned() else { return completion(.failure(Self.abandoned)) }
+            let rows: AbandonableRows = AbandonableRows(StoreRows(store), unless: isAbandoned)
             do throws(KeyspaceError) {
-                guard let keys = try StoredKeyspace(rows: StoreRows(store)) else {
+                guard let keys = try StoredKeyspace(rows: rows) else {
                     return completion(.failure(.unavailable("this node's store is being replaced; try again")))
                 }
                 if let answer = try evaluate(request, on: keys) { return completion(.success(answer)) }
                 propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
             } catch {
-                completion(.failure(.storage(error.reason)))
+                completion(.failure(rows.wasAbandoned ? Self.abandoned : .storage(error.reason)))
             }
         }
         if !isAccepted { completion(.failure(.tooManyReads)) }

@@ -168,7 +168,10 @@ final class NoStore: KeyValueBatchService {
 
     func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? { request.needsOrder ? nil : Self.answer }
 
-    func read(_: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void) {
+    func read(
+        _: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
         completion(.success(Self.answer))
     }
 

@@ -10,6 +10,7 @@ import Synchronization
 import Testing
 
 @testable import FrontEndKit
+@testable import HTTPFrontEnd
 @testable import KeyValue
 
 private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
@@ -30,6 +31,7 @@ private final class AtOnce: BlockingExecutor, WatchHistory {
 private final class HeldKeyspace: PlainKeysOnly {
     struct State {
         var proposals: [(runs: [WriteRun], done: @Sendable (Int, Result<RunAnswer, RequestError>) -> Void)] = []
+        var abandonments: [@Sendable () -> Bool] = []
         var reads: [@Sendable (Result<KeyspaceAnswer, RequestError>) -> Void] = []
     }
 
@@ -44,7 +46,11 @@ private final class HeldKeyspace: PlainKeysOnly {
         request.problem.map { KeyspaceAnswer(revision: 0, now: 0, outcome: .refused($0)) }
     }
     func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? { nil }
-    func read(_: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void) {
+    func read(
+        _: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        state.withLock { $0.abandonments.append(isAbandoned) }
         state.withLock { $0.reads.append(completion) }
     }
     func confirmAtOnce(_ consistency: ReadConsistency) -> Bool { true }
@@ -135,6 +141,59 @@ private final class Desk {
             loop.run()
         }
         loop.advanceTime(by: .seconds(1))
+    }
+}
+
+/// The client's end of a watch over HTTP.
+private final class WatchSocket: ChannelOutboundHandler {
+    typealias OutboundIn = IOData
+
+    private let reads: Bool
+    private var unread: [EventLoopPromise<Void>] = []
+    private(set) var ids: [String] = []
+    private(set) var isClosed = false
+
+    init(reads: Bool) { self.reads = reads }
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        if case .byteBuffer(let text) = unwrapOutboundIn(data), text.readableBytesView.starts(with: "event: put".utf8) {
+            let lines = String(buffer: text).utf8.split(separator: 10).map { String(decoding: $0, as: UTF8.self) }
+            ids += lines.filter { $0.hasPrefix("id: ") }.map { String($0.dropFirst(4)) }
+        }
+        if reads { promise?.succeed(()) } else if let promise { unread.append(promise) }
+    }
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        isClosed = true
+        context.close(mode: mode, promise: promise)
+        for write in exchange(&unread, with: []) { write.fail(ChannelError.ioOnClosedChannel) }
+    }
+}
+
+/// Watches over HTTP on a desk's loop.
+private final class Streams {
+    let desk = Desk()
+    let count: WatchStream.Count
+    private var channels: [EmbeddedChannel] = []
+
+    init(unsentBytesMax: Int) { count = WatchStream.Count(unsentBytesMax: unsentBytesMax) }
+
+    var unsent: Int { count.budget.unsent.load(ordering: .relaxed) }
+
+    func open(_ prefix: String, reads: Bool) throws -> WatchSocket {
+        let socket = WatchSocket(reads: reads)
+        let watch = try desk.watch(.prefix(bytes(prefix)), .unchecked)
+        let channel = EmbeddedChannel(loop: desk.loop)
+        try channel.pipeline.syncOperations.addHandler(socket)
+        try channel.pipeline.syncOperations.addHandler(
+            WatchStream(watch, from: WatchText.Start(revision: 1), node: nil, count: count))
+        channels.append(channel)
+        return socket
+    }
+
+    func finish() {
+        for channel in channels { channel.pipeline.fireErrorCaught(ChannelError.eof) }
+        desk.loop.advanceTime(by: .seconds(200))
     }
 }
 
@@ -261,6 +320,51 @@ extension FakeUsers {
         desk.requests.resume(desk.client)
         desk.finish()
         #expect(desk.client.words.count == 10)
+    }
+
+    @Test func aReadIsAbandonedAtItsDeadline() {
+        let desk = Desk()
+        var late = desk.next()
+        late.timeout = 0
+        desk.requests.submit(.keyspace(steps(read(.all)), session: nil, consistency: .linearizable), late)
+        desk.submit(steps(read(.all)))
+        #expect(desk.store.seen.abandonments.map { $0() } == [true, false])
+        desk.finish()
+    }
+
+    @Test func watchersThatDoNotReadStayWithinTheBudgetAndAreCut() throws {
+        let streams = Streams(unsentBytesMax: 200_000)
+        defer { streams.finish() }
+        let stalled = try (0..<8).map { _ in try streams.open("a/", reads: false) }
+        let (large, small) = (try streams.open("a/", reads: true), try streams.open("b/", reads: true))
+        // Its text has six times the bytes, in a buffer of 128 KiB.
+        streams.desk.store.change("a/1", at: 1, valueBytes: 20_000)
+        streams.desk.loop.advanceTime(by: .seconds(1))
+        let holders = stalled.filter { !$0.ids.isEmpty }
+        #expect((1...2).contains(holders.count) && (200_000..<500_000).contains(streams.unsent))
+        for revision in 2...101 as ClosedRange<UInt64> { streams.desk.store.change("b/1", at: revision) }
+        streams.desk.store.change("a/2", at: 102)
+        streams.desk.loop.run()
+        #expect(small.ids == (2...101).map { String($0) })
+        #expect(stalled.filter { $0.isClosed }.isEmpty)
+        streams.desk.loop.advanceTime(by: .seconds(60))
+        #expect(holders.filter { !$0.isClosed }.isEmpty)
+        #expect(large.ids == ["1", "102"] && !large.isClosed && !small.isClosed)
+        streams.finish()
+        #expect(streams.unsent == 0)
+    }
+
+    @Test func aLargeValueReachesManyWatchersInTurns() throws {
+        let streams = Streams(unsentBytesMax: WatchOutput.unsentBytesMax)
+        defer { streams.finish() }
+        let sockets = try (0..<12).map { _ in try streams.open("a/", reads: true) }
+        streams.desk.store.change("a/1", at: 1, valueBytes: WatchOutput.turnBytesMax / 40)
+        streams.desk.loop.run()
+        #expect(sockets.filter { !$0.ids.isEmpty }.count == 7)
+        streams.desk.store.change("a/1", at: 2)
+        streams.desk.loop.advanceTime(by: .seconds(1))
+        #expect(sockets.map { $0.ids } == Array(repeating: ["1", "2"], count: 12))
+        #expect(streams.unsent == 0)
     }
 
     @Test func requestsCountAgainstTheRates() async throws {

@@ -19,7 +19,10 @@ extension PlainKeysOnly {
         KeyspaceAnswer(revision: 0, now: 0, outcome: .refused(request.problem ?? .invalid("this store is a fake")))
     }
     func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? { refusal(of: request) }
-    func read(_: KeyspaceRequest, completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void) {
+    func read(
+        _: KeyspaceRequest, unless isAbandoned: @escaping @Sendable () -> Bool,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
         completion(.failure(.unavailable("this store is a fake")))
     }
     func prepareWatch(_: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {

@@ -80,6 +80,12 @@ struct WatchCursors: Sendable {
         settle(watcher)
     }
 
+    /// `lastMatch` stays: it covers every matched event that was given out, and the others will be announced.
+    mutating func rewind(_ watcher: UInt64, to revision: UInt64) {
+        guard let cursor: Cursor = cursors[watcher], cursor.pull == nil else { return }
+        cursors[watcher]?.next = min(cursor.next, revision)
+    }
+
     mutating func requestProgress(_ watcher: UInt64) {
         let newest: UInt64 = ring.bounds.newest
         cursors[watcher]?.progress = newest

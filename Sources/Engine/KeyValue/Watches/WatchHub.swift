@@ -31,6 +31,7 @@ package final class WatchHub: Sendable {
     private enum Message: Sendable {
         case add(UInt64, WatchQuery, from: UInt64)
         case pull(UInt64, WatchCursors.Completion)
+        case rewind(UInt64, to: UInt64)
         case remove(UInt64)
         case replayed(UInt64, Result<WatchBatch, WatchEnd>)
     }
@@ -146,6 +147,8 @@ package final class WatchHub: Sendable {
         post { $0.messages.append(.pull(id, completion)) }
     }
 
+    func rewind(_ id: UInt64, to revision: UInt64) { post { $0.messages.append(.rewind(id, to: revision)) } }
+
     func requestProgress(_ id: UInt64) { post { $0.progress.insert(id) } }
 
     func close(_ id: UInt64, rangeBytes: Int) {
@@ -203,6 +206,7 @@ package final class WatchHub: Sendable {
                 switch message {
                 case .add(let id, let query, let first): cursors.add(id, query, from: first)
                 case .pull(let id, let completion): cursors.pull(id, completion)
+                case .rewind(let id, let revision): cursors.rewind(id, to: revision)
                 case .remove(let id): cursors.remove(id)
                 case .replayed(let id, let result): cursors.finishReplay(of: id, result)
                 }

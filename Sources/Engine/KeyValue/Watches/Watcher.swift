@@ -35,6 +35,9 @@ package final class Watcher: Sendable {
         hub.pull(id, completion)
     }
 
+    /// Gives back the last batch's events from the revision of one of them on. Call it before the next request.
+    package func rewind(to revision: UInt64) { hub.rewind(id, to: revision) }
+
     /// Asks for a batch without events. It follows all events that this node has applied so far.
     package func requestProgress() { hub.requestProgress(id) }
 

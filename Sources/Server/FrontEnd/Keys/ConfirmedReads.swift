@@ -136,7 +136,8 @@ final class ConfirmedReads {
             }
             finishEvaluation(of: client)
         }
-        store.read(request, completion: done)
+        let deadline: UInt64 = read.deadline
+        store.read(request, unless: { MonotonicClock.now() >= deadline }, completion: done)
     }
 
     private func finishEvaluation(of client: any KeyClient) {

@@ -23,6 +23,8 @@ package final class KeyWatch: Sendable {
     private let isClosed: Atomic<Bool> = Atomic(false)
     /// Whether events were given out since the timer last ran.
     private let wasActive: Atomic<Bool> = Atomic(false)
+    /// The events through this revision were counted against the rates.
+    private let counted: Atomic<UInt64> = Atomic(0)
     private let timer: Mutex<RepeatedTask?> = Mutex(nil)
 
     fileprivate init(
@@ -49,6 +51,10 @@ package final class KeyWatch: Sendable {
 
     /// Asks for a batch without events. It follows all events that this node has applied so far. Any thread.
     package func requestProgress() { watcher.requestProgress() }
+
+    /// Gives back the last batch's events from the revision of one of them on, so that a reader without room holds
+    /// nothing. They come again, and count against the rates once.
+    package func rewind(to revision: UInt64) { watcher.rewind(to: revision) }
 
     /// Ends the watch. Any thread.
     package func close() {
@@ -84,10 +90,15 @@ package final class KeyWatch: Sendable {
     /// Waits until the rates have room for the batch.
     private func pace(_ batch: WatchBatch, since begun: UInt64?, _ completion: @escaping (Next) -> Void) {
         let limits: RequestLimits = caller.authenticator.limits
-        guard limits.countsBytes, !batch.events.isEmpty, !isClosed.load(ordering: .relaxed),
+        let paid: UInt64 = counted.load(ordering: .relaxed)
+        let last: UInt64 = batch.events.last?.record.modRevision ?? 0
+        guard limits.countsBytes, last > paid, !isClosed.load(ordering: .relaxed),
             let refusal: AccessRefusal = limits.admit(
-                requests: 0, bytes: batch.byteCount, host: caller.origin.host, user: caller.user)
-        else { return confirm(batch, completion) }
+                requests: 0, bytes: batch.byteCount(after: paid), host: caller.origin.host, user: caller.user)
+        else {
+            counted.store(max(paid, last), ordering: .relaxed)
+            return confirm(batch, completion)
+        }
         let now: UInt64 = caller.authenticator.clock.now()
         guard now - (begun ?? now) < RateTable.debtNanosecondsMax else { return fail(refusal, completion) }
         loop.assumeIsolated().scheduleTask(in: Self.pacingPause) { self.pace(batch, since: begun ?? now, completion) }
@@ -152,8 +163,13 @@ extension KeyRequests {
 }
 
 extension WatchBatch {
-    /// The size of the keys and values.
-    fileprivate var byteCount: Int {
-        events.reduce(0) { $0 + $1.record.key.count + $1.record.value.count + ($1.previous?.value.count ?? 0) }
+    /// The size of the keys and values of the events after a revision.
+    fileprivate func byteCount(after revision: UInt64) -> Int {
+        events.reduce(0) { $1.record.modRevision > revision ? $0 + $1.payloadBytes : $0 }
     }
+}
+
+extension KeyEvent {
+    /// The size of the key and the values.
+    package var payloadBytes: Int { record.key.count + record.value.count + (previous?.value.count ?? 0) }
 }

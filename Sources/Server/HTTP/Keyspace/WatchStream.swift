@@ -31,6 +31,19 @@ final class WatchStream: ChannelDuplexHandler {
     /// The open streams of a listener.
     final class Count: Sendable {
         fileprivate let value: Atomic<Int> = Atomic(0)
+        let budget: WatchOutput.Budget
+        private let outputs: Mutex<[ObjectIdentifier: NIOLoopBound<WatchOutput>]> = Mutex([:])
+
+        init(unsentBytesMax: Int = WatchOutput.unsentBytesMax) { budget = WatchOutput.Budget(bytesMax: unsentBytesMax) }
+
+        /// Call it on that loop.
+        fileprivate func output(on loop: any EventLoop) -> WatchOutput {
+            let id: ObjectIdentifier = ObjectIdentifier(loop)
+            if let known: NIOLoopBound<WatchOutput> = outputs.withLock({ $0[id] }) { return known.value }
+            let new: NIOLoopBound<WatchOutput> = NIOLoopBound(WatchOutput(budget: budget, on: loop), eventLoop: loop)
+            outputs.withLock { $0[id] = new }
+            return new.value
+        }
     }
 
     /// Thrown into Hummingbird's task to end it.
@@ -47,14 +60,16 @@ final class WatchStream: ChannelDuplexHandler {
     private let count: Count
     private var text: WatchText
     private var context: ChannelHandlerContext?
-    private var isWaiting: Bool = false
-    private var isPulling: Bool = false
+    private var output: WatchOutput?
+    private var isSending: Bool = false
+    /// The stream has come to the head of the line for room.
+    private var wasCalled: Bool = false
     private var isEnded: Bool = false
     private var hasTaskEnded: Bool = false
     /// Set while the client has to read.
     private var deadline: Scheduled<Void>?
 
-    private init(_ watch: KeyWatch, from start: WatchText.Start, node: (any NodeStatusService)?, count: Count) {
+    init(_ watch: KeyWatch, from start: WatchText.Start, node: (any NodeStatusService)?, count: Count) {
         self.watch = watch
         self.node = node
         self.count = count
@@ -100,6 +115,7 @@ final class WatchStream: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        output = count.output(on: context.eventLoop)
         count.value.add(1, ordering: .relaxed)
         send(Self.head)
         send(text.position(named: "ready"))
@@ -132,8 +148,6 @@ final class WatchStream: ChannelDuplexHandler {
         guard context.channel.isWritable, !isEnded else { return }
         // Hummingbird's task may still wait to write its head.
         context.fireChannelWritabilityChanged()
-        deadline.take()?.cancel()
-        pull()
     }
 
     /// Hummingbird's head is discarded.
@@ -148,34 +162,67 @@ final class WatchStream: ChannelDuplexHandler {
 
     // MARK: Events
 
-    /// Asks for events while the socket takes them. A loop, because an answer may come inside the call.
-    private func pull() {
-        guard !isPulling else { return }
-        isPulling = true
-        defer { isPulling = false }
-        while let context, !isWaiting, !isEnded {
-            guard context.channel.isWritable else { return close(after: HTTPConnectionHandler.flushTimeMax) }
-            isWaiting = true
-            watch.next { self.receive($0) }
-        }
+    /// Asks for events. The answer comes in a later task of the loop, and leads to a write, a wait in line or the end.
+    private func pull() { watch.next { self.receive($0) } }
+
+    /// Ends the wait in line. Returns false if the stream is over.
+    func resume() -> Bool {
+        guard context != nil, !isEnded else { return false }
+        wasCalled = true
+        pull()
+        return true
     }
 
+    /// Closes the connection with its unsent bytes. The client resumes from the last event that it has read.
+    func cut() { context?.close(promise: nil) }
+
     private func receive(_ result: Result<WatchBatch?, any Error>) {
-        isWaiting = false
-        guard !isEnded else { return }
+        guard context != nil, !isEnded else { return }
         switch result {
         case .success(let batch?):
-            let events: ByteBuffer = text.events(of: batch)
             if batch.events.isEmpty, let node, node.status().leader == nil {
                 return end(HTTPProblem(RequestError.unavailable("this node knows no leader; use another")))
             }
-            send(events.readableBytes > 0 ? events : text.position(named: "progress"))
-            pull()
+            deliver(batch)
         case .success(nil): end(Self.stopping)
         case .failure(let reason as WatchEnd): end(HTTPProblem(reason))
         case .failure(let refusal as AccessRefusal): end(HTTPProblem(refusal))
         case .failure(let error): end(HTTPProblem(RequestError.unavailable("\(error)")))
         }
+    }
+
+    /// Writes a batch. Without room, it writes the small events at its start, if any, and gives the others back.
+    private func deliver(_ batch: WatchBatch) {
+        let isFirst: Bool = exchange(&wasCalled, with: false)
+        let small: Int = WatchOutput.smallCount(of: batch.events)
+        if small == batch.events.count { return sendAndPull(text.events(of: batch)) }
+        if let events: ByteBuffer = output?.beginWrite(of: batch, as: &text, by: self, wasCalled: isFirst) {
+            return sendAndPull(events)
+        }
+        let rest: UInt64 = batch.events[small].record.modRevision
+        watch.rewind(to: rest)
+        if small > 0 {
+            sendAndPull(text.events(of: WatchBatch(events: Array(batch.events[..<small]), revision: rest - 1)))
+        } else {
+            output?.enqueue(self, for: batch.events, wasCalled: isFirst)
+        }
+    }
+
+    /// Writes events, or else the position, and asks for more once the socket has taken all of it.
+    private func sendAndPull(_ events: ByteBuffer) {
+        guard let context else { return }
+        let bytes: ByteBuffer = events.readableBytes > 0 ? events : text.position(named: "progress")
+        isSending = true
+        context.writeAndFlush(wrapOutboundOut(.byteBuffer(bytes))).assumeIsolated().whenComplete { self.didSend($0) }
+        if isSending, !isEnded { close(after: HTTPConnectionHandler.flushTimeMax) }
+    }
+
+    private func didSend(_ result: Result<Void, any Error>) {
+        isSending = false
+        output?.finishWrite(of: self)
+        guard context != nil, !isEnded else { return }
+        deadline.take()?.cancel()
+        if case .success = result { pull() } else { cut() }
     }
 
     private func send(_ bytes: ByteBuffer) { context?.writeAndFlush(wrapOutboundOut(.byteBuffer(bytes)), promise: nil) }

@@ -63,8 +63,16 @@ struct WatchText {
             }
             if isLast { count = 0 }
         }
-        if batch.revision >= next.revision { next = Start(revision: min(batch.revision, .max - 1) + 1) }
+        pass(batch)
         return text
+    }
+
+    /// Whether the text of the next batch is the same as for any other stream.
+    var isBetweenRevisions: Bool { next.seen == 0 }
+
+    /// Moves past a batch whose text is written.
+    mutating func pass(_ batch: WatchBatch) {
+        if batch.revision >= next.revision { next = Start(revision: min(batch.revision, .max - 1) + 1) }
     }
 
     /// The last event. It has no ID, so the client's stays.

@@ -1,0 +1,146 @@
+// Bounds what watches have encoded and not yet sent, and what an event loop does for them in one go. A stream has one
+// write under way. A small one is always allowed. A large one needs room in the node's budget; without it, the stream
+// gives its events back and waits in line as a mere cursor. While the budget is spent, slow readers are cut.
+import FrontEndKit
+import KeyValue
+import NIOCore
+import Synchronization
+
+/// The large writes of the watches of one event loop.
+final class WatchOutput {
+    /// The unsent bytes of all loops. Each loop may exceed the limit by one batch, so that none is shut out.
+    final class Budget: Sendable {
+        let bytesMax: Int
+        let unsent: Atomic<Int> = Atomic(0)
+
+        init(bytesMax: Int) { self.bytesMax = bytesMax }
+
+        var isSpent: Bool { unsent.load(ordering: .relaxed) >= bytesMax }
+    }
+
+    static let unsentBytesMax: Int = 128 * 1024 * 1024
+    /// Events of at most this size need no room.
+    static let smallBytesMax: Int = 4096
+    /// After this many bytes, the loop does other work for ``turnPause``.
+    static let turnBytesMax: Int = 4 * 1024 * 1024
+    /// The seconds that a large write may take while the budget is spent.
+    static let holdSecondsMax: Int = 5
+    private static let turnPause: TimeAmount = .milliseconds(1)
+    /// How often the line looks for room, which any loop may make.
+    private static let roomPause: TimeAmount = .milliseconds(10)
+    /// About the text of an event without its key and values.
+    private static let eventBytes: Int = 128
+
+    private struct Write {
+        let stream: WatchStream
+        let bytes: Int
+        /// The value of `sweeps` at its start.
+        let begun: Int
+    }
+
+    private let budget: Budget
+    private let loop: any EventLoop
+    private var writes: [ObjectIdentifier: Write] = [:]
+    /// Each stream at most once.
+    private var line: CircularBuffer<(stream: WatchStream, bytes: Int)> = CircularBuffer()
+    /// The latest text, for other streams with the same events.
+    private var latest: (events: [KeyEvent], text: ByteBuffer)?
+    private var turnBytes: Int = 0
+    private var isTurnDue: Bool = false
+    private var sweeps: Int = 0
+    private var isSweepDue: Bool = false
+
+    init(budget: Budget, on loop: any EventLoop) {
+        self.budget = budget
+        self.loop = loop
+    }
+
+    /// The number of a batch's first events that are whole revisions and need no room.
+    static func smallCount(of events: [KeyEvent]) -> Int {
+        var (bytes, whole): (Int, Int) = (0, 0)
+        for (place, event) in events.enumerated() {
+            if event.record.modRevision != events[whole].record.modRevision { whole = place }
+            bytes += event.payloadBytes + eventBytes
+            if bytes > smallBytesMax { return whole }
+        }
+        return events.count
+    }
+
+    private var hasRoom: Bool { writes.isEmpty || !budget.isSpent }
+
+    /// The text of a large batch, which takes room until ``finishWrite(of:)``; nil if the stream may not write it yet.
+    /// - Parameter wasCalled: the stream has come to the head of the line.
+    func beginWrite(
+        of batch: WatchBatch, as text: inout WatchText, by stream: WatchStream, wasCalled: Bool
+    ) -> ByteBuffer? {
+        guard hasRoom, turnBytes < Self.turnBytesMax, wasCalled || line.isEmpty else { return nil }
+        let bytes: ByteBuffer = encode(batch, as: &text)
+        writes[ObjectIdentifier(stream)] = Write(stream: stream, bytes: bytes.capacity, begun: sweeps)
+        budget.unsent.add(bytes.capacity, ordering: .relaxed)
+        turnBytes += bytes.readableBytes
+        scheduleTurn(in: Self.turnPause)
+        scheduleSweep()
+        return bytes
+    }
+
+    /// Frees the room of a stream's write, if it took any.
+    func finishWrite(of stream: WatchStream) {
+        guard let write: Write = writes.removeValue(forKey: ObjectIdentifier(stream)) else { return }
+        budget.unsent.subtract(write.bytes, ordering: .relaxed)
+    }
+
+    /// Puts a stream in line for events that it has given back. One that was called in vain keeps its place.
+    func enqueue(_ stream: WatchStream, for events: [KeyEvent], wasCalled: Bool) {
+        let bytes: Int = events.reduce(0) { $0 + $1.payloadBytes + Self.eventBytes }
+        if wasCalled {
+            line.prepend((stream: stream, bytes: bytes))
+        } else {
+            line.append((stream: stream, bytes: bytes))
+        }
+        scheduleTurn(in: Self.turnPause)
+    }
+
+    private func encode(_ batch: WatchBatch, as text: inout WatchText) -> ByteBuffer {
+        guard text.isBetweenRevisions else { return text.events(of: batch) }
+        if let latest, latest.events == batch.events {
+            text.pass(batch)
+            return latest.text
+        }
+        let bytes: ByteBuffer = text.events(of: batch)
+        latest = (events: batch.events, text: bytes)
+        return bytes
+    }
+
+    private func scheduleTurn(in pause: TimeAmount) {
+        guard !isTurnDue else { return }
+        isTurnDue = true
+        loop.assumeIsolated().scheduleTask(in: pause) { () -> Void in self.turn() }
+    }
+
+    private func turn() {
+        isTurnDue = false
+        turnBytes = 0
+        if line.isEmpty { latest = nil }
+        var called: Int = 0
+        while hasRoom, called < Self.turnBytesMax, let first = line.popFirst() {
+            if first.stream.resume() { called += first.bytes }
+        }
+        if !line.isEmpty || latest != nil { scheduleTurn(in: hasRoom ? Self.turnPause : Self.roomPause) }
+    }
+
+    private func scheduleSweep() {
+        guard !isSweepDue else { return }
+        isSweepDue = true
+        loop.assumeIsolated().scheduleTask(in: .seconds(1)) { () -> Void in self.sweep() }
+    }
+
+    private func sweep() {
+        isSweepDue = false
+        sweeps += 1
+        if budget.isSpent {
+            let overdue: [Write] = writes.values.filter { sweeps - $0.begun > Self.holdSecondsMax }
+            for write in overdue { write.stream.cut() }
+        }
+        if !writes.isEmpty { scheduleSweep() }
+    }
+}
