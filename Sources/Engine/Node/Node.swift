@@ -120,23 +120,7 @@ public final class Node {
         let controller = Self.controller(opened, topics, options, inbox, on: host, keeper)
         // The key-value group is opened after the observers are in place.
         var watches: WatchHub?
-        host.connect { id in
-            topics.partition(id).map { "\($0.topic)-\($0.number)" } ?? id.description
-        } reopen: { id, damage in
-            keeper.reopening(id, damage: damage)
-        } outageObserver: { group, outage in
-            statuses.set(outage, of: group)
-            // Wake the consumers that wait on a partition that is out of service.
-            if outage != nil { topics.partition(group)?.endWaiting() }
-            if outage != nil, group == .keyValue { watches?.stop() }
-        } leaderObserver: { group, term, leader in
-            statuses.note(leader: leader, of: group, term: term)
-            keeper.noteLeaderElsewhere(of: group)
-        } targetsReached: { groups in
-            let command = ControllerCommand.topics(.reached(groups))
-            inbox.post(.propose(.controller, Proposal(command)))
-        }
-        host.observeLosses { statuses.noteLoss(of: $0) }
+        Self.connect(host, topics, statuses, inbox, keeper) { watches?.stop() }
         opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
         let keyValue: ReplicatedKeyValue = try opener.startKeyValue(
             on: host, initial: founding, blocking: blocking, clock: clock)
@@ -161,6 +145,30 @@ public final class Node {
             blocking: blocking, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, clusterID: cluster.id)
+    }
+
+    /// Passes the host's news on to the tables and the keeper.
+    private static func connect(
+        _ host: ClusterHost, _ topics: TopicTable, _ statuses: StatusTable, _ inbox: HostInbox,
+        _ keeper: PartitionKeeper, keysOutOfService: @escaping () -> Void
+    ) {
+        host.connect { id in
+            topics.partition(id).map { "\($0.topic)-\($0.number)" } ?? id.description
+        } reopen: { id, damage in
+            keeper.reopening(id, damage: damage)
+        } outageObserver: { group, outage in
+            statuses.set(outage, of: group)
+            // Wake the consumers that wait on a partition that is out of service.
+            if outage != nil { topics.partition(group)?.endWaiting() }
+            if outage != nil, group == .keyValue { keysOutOfService() }
+        } leaderObserver: { group, term, leader in
+            statuses.note(leader: leader, of: group, term: term)
+            keeper.noteLeaderElsewhere(of: group)
+        } targetsReached: { groups in
+            let command = ControllerCommand.topics(.reached(groups))
+            inbox.post(.propose(.controller, Proposal(command)))
+        }
+        host.observeLosses { statuses.noteLoss(of: $0) }
     }
 
     /// The controller's machine, which tells host and keeper what changes.

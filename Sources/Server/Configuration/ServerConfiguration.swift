@@ -129,6 +129,10 @@ package struct ServerConfiguration: Sendable {
         if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
         try readReplication(text)
         try readRuntimeOptions(text)
+        try readHistory(text)
+    }
+
+    private mutating func readHistory(_ text: (Setting) throws -> String?) throws {
         keepsHistory = try text(.history).map { $0 == "on" }
         if keepsHistory == true, runtimeOptions.engine != .lsm {
             throw ServerError.configuration("--history on needs --engine lsm: the hash log keeps no order of keys")

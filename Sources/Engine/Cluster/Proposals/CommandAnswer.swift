@@ -14,22 +14,6 @@ package struct CommandAnswer: Hashable, Sendable {
     }
 }
 
-extension Proposal {
-    /// Creates a proposal whose `operations` commands each get an answer of their own, with bytes.
-    ///
-    /// It needs at least ``FeatureLevel/keyspace``, because an older leader can't send such answers to a follower.
-    package init(
-        payload: [UInt8], operations: UInt32, requiredLevel: UInt32,
-        answers: @escaping @Sendable (Result<[CommandAnswer], RequestError>) -> Void
-    ) {
-        self.init(payload: payload, operations: operations, requiredLevel: requiredLevel) { result in
-            answers(
-                result.map { first in (0..<UInt64(operations)).map { CommandAnswer(result: .success(first &+ $0)) } })
-        }
-        eachCompletion = answers
-    }
-}
-
 extension AppliedEntry {
     /// The result of the command at a position.
     func result(at position: UInt64) -> Result<UInt64, RequestError> {

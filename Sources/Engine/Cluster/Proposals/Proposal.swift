@@ -90,6 +90,20 @@ public struct Proposal: Sendable {
         return proposal
     }
 
+    /// Creates a proposal whose `operations` commands each get an answer of their own, with bytes.
+    ///
+    /// It needs at least ``FeatureLevel/keyspace``, because an older leader can't send such answers to a follower.
+    package init(
+        payload: [UInt8], operations: UInt32, requiredLevel: UInt32,
+        answers: @escaping @Sendable (Result<[CommandAnswer], RequestError>) -> Void
+    ) {
+        self.init(payload: payload, operations: operations, requiredLevel: requiredLevel) { result in
+            answers(
+                result.map { first in (0..<UInt64(operations)).map { CommandAnswer(result: .success(first &+ $0)) } })
+        }
+        eachCompletion = answers
+    }
+
     /// Tells the proposer what became of it. Must be called exactly once.
     func answer(_ result: Result<UInt64, RequestError>) {
         counters?.clientBytes.subtract(countedBytes, ordering: .relaxed)
