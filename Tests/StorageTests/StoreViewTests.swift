@@ -49,6 +49,23 @@ import Testing
         #expect(try keys.map { try view.get($0) } == keys.map { model[$0] })
     }
 
+    @Test func aHashLogKnowsTheSizeOfDeletingAllItsKeys() throws {
+        var store = try open(.hashlog)
+        func bytes() throws -> Int { try #require(store as? HashLogStore).state.withLock { $0.deleteAllBytes } }
+        try write(to: store) { batch in
+            for key: [UInt8] in [[1], [2, 2], [3, 3, 3], [1]] { batch.putRow(key: key, value: [7]) }
+        }
+        try write(to: store) { $0.deleteRow(key: [2, 2]) }
+        #expect(try bytes() == 4 + 2 * Record.headerBytes)
+        try store.flush()
+        store.close()
+        store = try open(.hashlog)
+        #expect(try bytes() == 4 + 2 * Record.headerBytes)
+        try write(to: store) { $0.deleteRows(from: [0], to: [9]) }
+        #expect(try bytes() == 0)
+        #expect(store.applied.index == 3)
+    }
+
     @Test(arguments: StorageEngineKind.allCases, [1, 2] as [UInt64])
     func eachViewKeepsItsMoment(engine: StorageEngineKind, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

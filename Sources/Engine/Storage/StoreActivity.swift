@@ -25,14 +25,16 @@ extension LSMStore {
 
 extension HashLogStore {
     /// The current file sizes and dead bytes. The hash log has no cache.
-    public var activity: StoreActivity {
-        state.withLock { state in
-            var activity = StoreActivity()
-            for file in state.files.values {
-                activity.fileBytes += file.bytes
-                if file.isSealed { activity.compactionDebtBytes += file.bytes - min(file.bytes, file.liveBytes) }
-            }
-            return activity
+    public var activity: StoreActivity { summary(\.activity, or: { $0.activity }) }
+}
+
+extension HashLogStore.State {
+    var activity: StoreActivity {
+        var activity: StoreActivity = StoreActivity()
+        for file in files.values {
+            activity.fileBytes += file.bytes
+            if file.isSealed { activity.compactionDebtBytes += file.bytes - min(file.bytes, file.liveBytes) }
         }
+        return activity
     }
 }

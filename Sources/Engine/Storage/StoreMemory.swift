@@ -35,9 +35,11 @@ extension LSMStore {
 
 extension HashLogStore {
     /// The current memory use of the key index and the write buffer.
-    public var memory: StoreMemory {
-        state.withLock {
-            StoreMemory(tableBytes: $0.index.memoryBytes + $0.reservedKeys.memoryBytes, bufferBytes: $0.buffer.capacity)
-        }
+    public var memory: StoreMemory { summary(\.memory, or: { $0.memory }) }
+}
+
+extension HashLogStore.State {
+    var memory: StoreMemory {
+        StoreMemory(tableBytes: index.memoryBytes + reservedKeys.memoryBytes, bufferBytes: buffer.capacity)
     }
 }

@@ -46,6 +46,12 @@ extension KeyValueStore {
         if let store = self as? SwitchableStore { return store.current.keepsOrder }
         return !(self is HashLogStore)
     }
+
+    /// Whether a range delete of all keys can be applied.
+    package var canDeleteEveryKey: Bool {
+        if let store = self as? SwitchableStore { return store.current.canDeleteEveryKey }
+        return (self as? HashLogStore)?.canDeleteAll ?? true
+    }
 }
 
 /// Reads any store through the calls of ``KeyValueStore``.

@@ -19,7 +19,10 @@ extension HashLogStore {
                 guard batch.bytes.count <= HashLogOptions.batchBytesMax else {
                     throw .invalidBatch("its \(batch.bytes.count) bytes are more than one data file takes")
                 }
-                let single = Self.hasRangeDeletes(batch) ? try singleKeys(batch, state) : nil
+                let hasRanges: Bool = Self.hasRangeDeletes(batch)
+                if hasRanges { publish(Summary(state)) }
+                defer { if hasRanges { publish(nil) } }
+                let single = hasRanges ? try singleKeys(batch, state) : nil
                 let written = single?.batch ?? batch
                 guard Self.fitsOneFile(operations: written.count, encodedBytes: written.bytes.count) else {
                     throw .invalidBatch("its \(written.count) operations are more than one data file takes")

@@ -18,6 +18,8 @@ public final class HashLogStore: KeyValueStore {
     let state: Mutex<State>
     let maintenance: Mutex<Maintenance>
     let isMergePutOff = Atomic(false)
+    /// Set while a range delete holds `state`, which may be for seconds. Threads that must not wait read it instead.
+    let summaryDuringRangeDelete: Mutex<Summary?> = Mutex(nil)
 
     /// The index and the file accounting, guarded by one lock.
     struct State: ~Copyable, Sendable {
@@ -98,22 +100,20 @@ public final class HashLogStore: KeyValueStore {
     }
 
     /// The newest applied log entry.
-    public var applied: LogPosition { state.withLock { $0.applied } }
+    public var applied: LogPosition { summary(\.applied, or: { $0.applied }) }
 
     /// The newest log entry that the checkpoint covers.
-    public var flushed: LogPosition { state.withLock { $0.flushed } }
+    public var flushed: LogPosition { summary(\.flushed, or: { $0.flushed }) }
 
     /// The sequence of the newest applied operation, or 0 if there is none.
-    public var lastSequence: UInt64 { state.withLock { $0.sequence } }
+    public var lastSequence: UInt64 { summary(\.sequence, or: { $0.sequence }) }
 
     /// Always returns 0: the hash log limits writers only through ``HashLogStore/needsBackpressure``.
     public func writeDelayNanoseconds(bytes: Int) -> UInt64 { 0 }
 
     /// Whether at least ``HashLogOptions/sealedFilesMax`` sealed files wait for a checkpoint.
     public var needsBackpressure: Bool {
-        state.withLock { state in
-            state.files.values.count { $0.isSealed && !$0.isSettled && !$0.isDraft } >= options.sealedFilesMax
-        }
+        summary(\.unsettledFiles, or: { $0.unsettledFiles }) >= options.sealedFilesMax
     }
 
     /// The number of live keys.

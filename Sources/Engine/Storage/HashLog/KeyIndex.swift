@@ -91,6 +91,8 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     private let source: PageSource
     /// Live keys.
     private(set) var count = 0
+    /// The bytes of all keys.
+    private(set) var keyBytes: Int = 0
 
     /// Slots moved per step.
     static let moveSlots = 64
@@ -174,11 +176,13 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         precondition(table.used < table.capacity, "growing keeps ahead of inserting")
         table.insert(slot)
         count += 1
+        keyBytes += Int(slot.keyBytes)
     }
 
     mutating func remove(_ slot: UnsafeMutablePointer<KeySlot>) {
         slot.pointee.file = KeySlot.removed
         count -= 1
+        keyBytes -= Int(slot.pointee.keyBytes)
     }
 
     func probe(_ hash: UInt64) -> KeyProbe {
