@@ -345,6 +345,37 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         #expect(try replica.records(at: 3).map(\.value.count) == [3])
     }
 
+    @Test func aLeaderOfTwoTermsGoesOnFromItsLastEntry() {
+        let nanoseconds = Mutex<UInt64>(0)
+        let status = KeyspaceStatus { nanoseconds.withLock { $0 } }
+        #expect(status.clusterTime(term: 1) == 0)
+        nanoseconds.withLock { $0 = 3_600_000_000_000 }
+        status.saw(time: status.clusterTime(term: 1))
+        #expect(status.clusterTime(term: 2) == 3_600_000)
+    }
+
+    @Test func hugeDecimalsCountAgainstTheWorkOfARequest() throws {
+        var limits = ApplyLimits()
+        limits.request.rowsRead = 2000
+        let replica = try KeyspaceReplica(limits: limits)
+        func add(_ amount: String) throws -> Bool {
+            let steps = [TransactionStep](repeating: .incrementDecimal(key: [1], by: Array(amount.utf8)), count: 3)
+            if case .refused(.tooLarge) = try replica.run(steps) { return false } else { return true }
+        }
+        #expect(try ["0.25", "1e-4900", "1E4900"].map(add) == [true, false, false])
+    }
+
+    @Test func aCountingDeleteBeyondAnEntrysHistoryRaisesTheFloor() throws {
+        var limits = ApplyLimits()
+        limits.historyBatchBytes = 2500
+        let replica = try KeyspaceReplica(limits: limits)
+        try replica.perform(.setHistory(isOn: true))
+        for key: UInt8 in 1...5 { try replica.run([put(key, bytes: 1000)]) }
+        #expect(try replica.apply(.deleteCounting(keys: (1...5).map { [$0] })) == [.success(5)])
+        #expect(try replica.keys().floor == 8)
+        #expect(try replica.records().isEmpty)
+    }
+
     @Test func plainWritesBeyondAnEntrysHistoryRaiseTheFloor() throws {
         var limits = ApplyLimits()
         limits.historyBatchBytes = 2500

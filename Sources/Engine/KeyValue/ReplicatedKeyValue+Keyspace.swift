@@ -25,10 +25,15 @@ extension ReplicatedKeyValue: KeyspaceService {
     }
 
     package func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
-        let lacksOrder: Bool = store?.keepsOrder == false && request.needsOrder
-        return (request.problem ?? (lacksOrder ? .needsOrder : nil)).map {
+        (request.problem ?? engineRefusal(of: request)).map {
             KeyspaceAnswer(revision: status.state?.revision ?? 0, now: wallClock(), outcome: .refused($0))
         }
+    }
+
+    private func engineRefusal(of request: KeyspaceRequest) -> KeyspaceRefusal? {
+        if request.needsOrder, store?.keepsOrder == false { return .needsOrder }
+        guard request.mayDeleteAll, store?.canDeleteEveryKey == false else { return nil }
+        return .tooLarge("the hash log has too many keys to delete at once; delete them by name, or use the LSM engine")
     }
 
     package func answerInMemory(_ request: KeyspaceRequest) -> KeyspaceAnswer? {

@@ -129,6 +129,8 @@ final class MemoryKeyspace: KeyspaceWriter {
         (hasWritten, sortedKeys) = (true, nil)
     }
 
+    func charge(rows: Int) {}
+
     func deleteAll() throws(KeyspaceError) {
         for record in Array(records.values) { try delete(record) }
     }

@@ -6,7 +6,7 @@ final class CommandWriter: KeyspaceWriter {
     /// What the command does to one key.
     struct Change {
         let key: [UInt8]
-        /// The record before the command; nil if there was none, or if it was not read. Without history it has no value.
+        /// The record before the command; nil if there was none or it was not read. Without history it has no value.
         var previous: KeyRecord?
         var wasRead: Bool
         /// Nil if the key is deleted.
@@ -28,6 +28,8 @@ final class CommandWriter: KeyspaceWriter {
     private var lastRead: (key: [UInt8], record: KeyRecord?)?
     /// An estimate of what the changes add to the batch.
     private var bytesWritten: Int = 0
+    /// The bytes of the previous values in `changes`.
+    private var previousBytes: Int = 0
     private var start: Work = Work()
 
     /// Up to this many changes are searched one by one.
@@ -51,7 +53,7 @@ final class CommandWriter: KeyspaceWriter {
     /// Drops all changes.
     func removeAll() {
         changes.removeAll(keepingCapacity: places.isEmpty)
-        (places, lastRead, bytesWritten, isCleared) = ([:], nil, 0, false)
+        (places, lastRead, bytesWritten, previousBytes, isCleared) = ([:], nil, 0, 0, false)
     }
 
     /// Drops all changes, except that records past their deadline stay deleted: the command may have told of that.
@@ -191,6 +193,8 @@ final class CommandWriter: KeyspaceWriter {
         for record in records { try delete(record) }
     }
 
+    func charge(rows count: Int) throws(KeyspaceError) { try rows.count(rows: count, bytes: 0) }
+
     /// Reads a record, and deletes it if it is past its deadline.
     func liveRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
         guard let record = try record(of: key, at: nil) else { return nil }
@@ -212,7 +216,9 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     private func add(_ change: consuming Change) {
-        if !hasHistory { change.previous?.value = [] }
+        // A plain deletion is never refused. Once the values before it fill the entry's history, the rest have no use.
+        if !hasHistory || rows.limit == nil && previousBytes > limits.historyBatchBytes { change.previous?.value = [] }
+        previousBytes += change.previous?.value.count ?? 0
         bytesWritten +=
             Self.size(of: change.key) + (change.previous?.value.count ?? 0) + (change.record?.value.count ?? 0)
         changes.append(change)

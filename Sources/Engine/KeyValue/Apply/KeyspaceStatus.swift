@@ -99,7 +99,7 @@ package final class KeyspaceStatus: Sendable {
     func saw(time: UInt64) {
         shared.withLock { shared in
             if time > shared.seen.time { shared.seen = (time, clock()) }
-            guard time > shared.issued else { return }
+            guard time > shared.issued else { return shared.leaderClock.saw(time) }
             // A new leader may stamp before it has applied its whole log. Its clock must run on from the later time,
             // instead of standing still until it gets there.
             (shared.leaderClock, shared.issued) = (ClusterClock(start: time, clock: clock), time)

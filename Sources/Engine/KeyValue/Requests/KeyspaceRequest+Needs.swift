@@ -33,6 +33,12 @@ extension KeyspaceRequest {
         }
     }
 
+    /// Whether the request may delete all keys at once.
+    var mayDeleteAll: Bool {
+        guard case .transaction(let transaction) = self else { return false }
+        return transaction.contains(step: { if case .deleteAll = $0 { true } else { false } })
+    }
+
     /// False for a transaction of blind puts, which reads nothing while history is off.
     package var readsStore: Bool {
         guard case .transaction(let transaction) = self else { return true }

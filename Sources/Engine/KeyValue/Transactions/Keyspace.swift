@@ -35,4 +35,7 @@ protocol KeyspaceWriter: KeyspaceReader, AnyObject {
 
     /// See ``TransactionStep/deleteAll``.
     func deleteAll() throws(KeyspaceError)
+
+    /// Counts a computation against the command's limits, as if it had read this many rows.
+    func charge(rows: Int) throws(KeyspaceError)
 }

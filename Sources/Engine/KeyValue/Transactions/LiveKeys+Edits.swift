@@ -35,6 +35,7 @@ extension LiveKeys {
 
     mutating func increment(_ key: [UInt8], byDecimal amount: [UInt8]) throws(KeyspaceError) -> StepResult {
         let current: KeyRecord? = try record(of: key)
+        try writer?.charge(rows: ExtendedFloat.cost(of: current?.value ?? []) + ExtendedFloat.cost(of: amount))
         guard let left = current.map({ ExtendedFloat(text: $0.value) }) ?? .zero,
             let right = ExtendedFloat(text: amount)
         else { return .failed(.notADecimal) }

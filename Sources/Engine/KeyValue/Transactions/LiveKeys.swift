@@ -6,7 +6,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     /// The Unix time in milliseconds by which deadlines are judged.
     let now: Int64
     /// The same keys as `stored`; nil for a read outside the log.
-    private let writer: (any KeyspaceWriter)?
+    let writer: (any KeyspaceWriter)?
     /// The expired keys that a read has met.
     private(set) var expired: [[UInt8]] = []
     private var walkedKeysLeft: Int

@@ -22,6 +22,15 @@ struct ExtendedFloat {
 
     private init() {}
 
+    /// The work of computing with a number, in reads of a row. It grows with the digits and with the exponent.
+    static func cost(of text: [UInt8]) -> Int {
+        guard text.count <= textBytesMax else { return 0 }
+        let power: Int? = text.lastIndex { "eEpP".utf8.contains($0) }.flatMap {
+            readExponent(text[$0...], after: text[$0])
+        }
+        return (text.count + min(abs(power ?? 0), decimalPlacesMax)) / 4
+    }
+
     /// Reads a decimal or hexadecimal number, or an infinity. Nil for anything else, blanks included, and for a number
     /// that is too large for the format or so small that it would become 0.
     init?(text: [UInt8]) {
