@@ -239,7 +239,8 @@ extension RESPConnection {
         case .plan(let plan): return run(plan)
         case .scan(let scan): return runOrQueue(scan.plan(cursors))
         case .info(let sections):
-            return runOrQueue(information.plan(sections: sections, port: context?.channel.localAddress?.port ?? 0))
+            let port: Int = context?.channel.localAddress?.port ?? 0
+            return runOrQueue(information.plan(sections: sections, port: port), replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
             let plan: RESPPlan = transaction.perform(control)
             // The command itself must not be carried out a second time.
@@ -263,7 +264,8 @@ extension RESPConnection {
             reply(.greeting(version: answers.version, id: client.id))
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
-            return runOrQueue(client.plan(request, version: answers.version, channel: context?.channel))
+            let plan: RESPPlan = client.plan(request, version: answers.version, channel: context?.channel)
+            return runOrQueue(plan, replyBytes: RESPLimits.reportBytes)
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { requests.get($0, .linearizable, track(operations.keys.get, bytes: $0.count)) }
@@ -286,9 +288,9 @@ extension RESPConnection {
         return true
     }
 
-    private func runOrQueue(_ plan: RESPPlan) -> Bool {
+    private func runOrQueue(_ plan: RESPPlan, replyBytes: Int = 0) -> Bool {
         guard transaction.isOpen else { return run(plan) }
-        reply(transaction.enqueue(plan, bytes: parser.argumentBytes))
+        reply(transaction.enqueue(plan, bytes: parser.argumentBytes + replyBytes))
         return true
     }
 

@@ -15,6 +15,9 @@ struct RESPInformation: Sendable {
     /// Libraries choose commands by this version. Valkey reports the same.
     private static let redisVersion: String = "7.2.4"
 
+    /// Programs find the node's role and health whichever of these they name.
+    private static let nodeSections: [String] = ["server", "replication", "health"]
+
     private let node: any NodeStatusService
     private let metrics: RequestMetrics
     private let connectionsMax: Int
@@ -29,6 +32,7 @@ struct RESPInformation: Sendable {
 
     /// - Parameter names: the wanted sections, in lower case; none for all.
     func plan(sections names: [String], port: Int) -> RESPPlan {
+        let names: [String] = names + (names.contains(where: Self.nodeSections.contains) ? Self.nodeSections : [])
         let wantsAll: Bool = names.isEmpty || names.contains { ["default", "all", "everything"].contains($0) }
         let count: [TransactionStep] = names.contains("keyspace") ? [.range(RangeQuery(.all, content: .count))] : []
         return RESPPlan(steps: count) { outcome in

@@ -27,6 +27,10 @@ enum RESPLimits {
     /// Matching a page of keys may take this many steps, and some more for each byte of the keys.
     static let matchStepsMin: Int = 65_536
     static let matchStepsPerByteMax: Int = 16
+    /// The most steps for a page, however large: they run on the event loop.
+    static let matchStepsMax: Int = 32 << 20
+    /// What INFO and CLIENT count in the queue of MULTI, because EXEC builds all their replies at once.
+    static let reportBytes: Int = 16 << 10
     /// A listener remembers at least this many unused cursors of SCAN, or this many bytes of their keys.
     static let cursorsMax: Int = 16_384
     static let cursorBytesMax: Int = 4 * 1024 * 1024

@@ -95,6 +95,7 @@ struct RESPScan {
         var steps: Int = page.records.reduce(RESPLimits.matchStepsMin) {
             $0 + $1.key.count * RESPLimits.matchStepsPerByteMax
         }
+        steps = min(steps, RESPLimits.matchStepsMax)
         var keys: [RESPReply] = []
         for record in page.records {
             if glob.matches(record.key, steps: &steps) { keys.append(.bulk(record.key)) }

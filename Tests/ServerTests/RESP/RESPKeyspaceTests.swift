@@ -76,6 +76,19 @@ import Testing
         }
     }
 
+    @Test(arguments: ["INFO", "CLIENT INFO"])
+    func longRepliesCountInTheQueueOfMulti(command: String) throws {
+        let queued = String(repeating: command + "\r\n", count: RESPLimits.queuedBytesMax / RESPLimits.reportBytes)
+        #expect(
+            SteppedRedis.brief(try SteppedRedis().exchange("MULTI\r\n" + queued + "EXEC\r\n")).hasSuffix(Self.aborted))
+    }
+
+    @Test func theSectionServerComesWithRoleAndHealth() throws {
+        let answer = try SteppedRedis().exchange("INFO server\r\n")
+        #expect(
+            ["node_id:", "role:", "healthy:", "used_cpu"].map { answer.contains($0) } == [true, true, true, false])
+    }
+
     @Test func aPipelineKeepsItsOrderAcrossAllPaths() throws {
         let round = "SET k 1; APPEND k 2; INCR k; MGET k; SETEX k 9 4; GETSET k 5; SET k 6; GET k; DEL k; EXISTS k"
         let answer = try SteppedRedis().ask(Array(repeating: round, count: 5).joined(separator: "; "))
