@@ -36,6 +36,7 @@ package struct HTTPRoutes: Sendable {
     /// Where clients reach this node, by listener.
     package let addresses: [(listener: String, address: String)]
     package let exposure: Exposure?
+    let watchStreams: WatchStream.Count = WatchStream.Count()
 
     init(
         layer: RequestLayer, node: any NodeStatusService, hashes: any StateHashService,

@@ -19,6 +19,7 @@ package struct HTTPServer: Service {
     static let idleSecondsMax: Int64 = 120
 
     private let address: ListenAddress
+    private let watchStreams: WatchStream.Count
     private let application: Application<RouterResponder<HTTPRequestContext>>
 
     /// - Parameters:
@@ -43,12 +44,12 @@ package struct HTTPServer: Service {
             address: .hostname(address.host, port: address.port), backlog: 1024,
             availableConnectionsDelegate: .maximum(Self.connectionsMax, logger: logger))
         let operations = HTTPOperations(requests)
+        let handlers: HTTPRoutes = HTTPRoutes(
+            layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
+            operations: operations, authenticator: authenticator, addresses: addresses, exposure: exposure)
+        watchStreams = handlers.watchStreams
         application = Application(
-            responder: HTTPRoutes(
-                layer: layer, node: node, hashes: hashes, cluster: cluster, metrics: metrics, pending: pending,
-                operations: operations, authenticator: authenticator, addresses: addresses,
-                exposure: exposure
-            ).responder { table in for add in routes { add(table) } },
+            responder: handlers.responder { table in for add in routes { add(table) } },
             server: HTTPServerBuilder { responder in
                 HTTPConnections(responder: responder, metrics: requests.http, gate: connections) { connection, loop in
                     KeyRouteHandler(
@@ -70,6 +71,7 @@ package struct HTTPServer: Service {
     package func run() async throws {
         do {
             try await application.run()
+            await watchStreams.waitForEnds()
         } catch let error as IOError {
             throw address.unusable(by: "HTTP", because: error, option: "--http")
         }
@@ -107,7 +109,7 @@ private struct HTTPConnections: ServerChildChannel {
             let state = try pipeline.handler(type: HTTPConnectionStateHandler.self)
             // A connection keeps its first buffer, also as an idle watch. The buffer grows with the requests.
             try channel.syncOptions?.setOption(
-                .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 512, maximum: 65_536))
+                .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 256, maximum: 65_536))
             try pipeline.addHandler(WriteCoalescer(), position: .first)
             try ConnectionMeter.install(on: channel, metrics)
             let connection = try gate.accept(channel, on: .http)

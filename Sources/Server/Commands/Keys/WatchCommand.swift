@@ -20,8 +20,8 @@ package struct WatchCommand: AsyncParsableCommand {
               \(ProgramName.server) watch locks/backup --revision 13 --max-events 1
             """)
 
-    /// A node sends its position after 30 s at the latest, so a longer silence means that it is gone.
-    static let silenceMax: TimeAmount = .seconds(35)
+    /// A node sends its position every 15 s, so a longer silence means that it is gone.
+    static let silenceMax: TimeAmount = .seconds(20)
     /// How long it looks for a node after a stream has ended.
     static let resumeTimeMax: Duration = .seconds(60)
 

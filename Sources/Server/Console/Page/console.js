@@ -3,7 +3,7 @@
 const $ = selector => document.querySelector(selector);
 const FRONT_ENDS = {grpc: 'gRPC', http: 'HTTP', resp: 'RESP', kafka: 'Kafka'};
 const SAMPLES_MAX = 120, CHANGES_MAX = 50, ROWS_MAX = 200, SILENCE_MS_MAX = 6000, CALL_MS_MAX = 15000;
-const WATCH_SILENCE_MS_MAX = 35000, EXCERPT_MAX = 256;
+const WATCH_SILENCE_MS_MAX = 20000, EXCERPT_MAX = 256;
 const emptyState = () =>
   ({samples: [], totals: new Map(), changes: [], keyChanges: [], lists: {}, problems: {}, prefix: '', pages: []});
 let state = emptyState();

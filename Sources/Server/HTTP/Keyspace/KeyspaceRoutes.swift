@@ -16,7 +16,6 @@ import Hummingbird
 import KeyValue
 import NIOCore
 import ServerConfig
-import StrataNode
 
 /// The handlers of the paths below `/v1`.
 struct KeyspaceRoutes: Sendable {
@@ -26,7 +25,7 @@ struct KeyspaceRoutes: Sendable {
     let layer: RequestLayer
     let node: any NodeStatusService
     let operations: KeyOperations
-    let streams: WatchStream.Count = WatchStream.Count()
+    let streams: WatchStream.Count
 
     func add(to table: HTTPRouteTable) {
         let reader: HTTPAccess = .someOf(.read, .key)
@@ -135,8 +134,7 @@ struct KeyspaceRoutes: Sendable {
         let watch: KeyWatch
         do {
             watch = try await layer.watch(
-                wanted, consistency: consistency, caller: context.caller, progressEvery: WatchStream.heartbeat,
-                on: context.channel.eventLoop)
+                wanted, consistency: consistency, caller: context.caller, on: context.channel.eventLoop)
         } catch let end as WatchEnd {
             throw HTTPProblem(end)
         }

@@ -12,18 +12,17 @@ import KeyValue
 import NIOCore
 import NIOHTTP1
 import NIOHTTPTypesHTTP1
-import StrataNode
 import Synchronization
 
 /// The last handler of a connection that carries a watch.
-final class WatchStream: ChannelDuplexHandler {
+final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = NIOAny
     typealias OutboundOut = IOData
 
     /// The rest of ``HTTPServer/connectionsMax`` is left for requests.
     static let streamsMax: Int = 20_000
-    /// After each such period without events, the stream sends its position.
+    /// The period in which the stream sends its position.
     static let heartbeat: TimeAmount = .seconds(15)
     /// How long a client may take to read the last event when the node stops.
     static let stopTimeMax: TimeAmount = .seconds(1)
@@ -44,6 +43,14 @@ final class WatchStream: ChannelDuplexHandler {
             outputs.withLock { $0[id] = new }
             return new.value
         }
+
+        /// Gives the streams time for their last event. Hummingbird does not wait for them when it shuts down.
+        func waitForEnds() async {
+            let deadline: NIODeadline = .now() + WatchStream.stopTimeMax * 2
+            while value.load(ordering: .relaxed) > 0, NIODeadline.now() < deadline, !Task.isCancelled {
+                try? await Task.sleep(for: .milliseconds(5))
+            }
+        }
     }
 
     /// Thrown into Hummingbird's task to end it.
@@ -53,7 +60,8 @@ final class WatchStream: ChannelDuplexHandler {
     private static let head: ByteBuffer = ByteBuffer(
         string: "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"
             + "X-Content-Type-Options: nosniff\r\nX-Accel-Buffering: no\r\nConnection: close\r\n\r\n")
-    private static let stopping: HTTPProblem = HTTPProblem(RequestError.unavailable("the node stops; use another"))
+    private static let stopping: HTTPProblem = HTTPProblem(
+        status: .serviceUnavailable, sentence: "the node stops; use another")
 
     private let watch: KeyWatch
     private let node: (any NodeStatusService)?
@@ -108,7 +116,10 @@ final class WatchStream: ChannelDuplexHandler {
             pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self), connection,
             pipeline.handler(type: HTTP1ToHTTPServerCodec.self),
             pipeline.handler(type: HTTPConnectionStateHandler.self), pipeline.handler(type: KeyRouteHandler.self),
+            pipeline.handler(type: WriteCoalescer.self),
         ]
+        // This frees all receive buffers but the first.
+        try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
         try pipeline.addHandler(self, position: .before(handlers[0]))
         for handler in handlers { pipeline.removeHandler(handler, promise: nil) }
     }
@@ -120,6 +131,7 @@ final class WatchStream: ChannelDuplexHandler {
         send(Self.head)
         send(text.position(named: "ready"))
         context.read()
+        scheduleHeartbeat()
         pull()
     }
 
@@ -162,6 +174,17 @@ final class WatchStream: ChannelDuplexHandler {
 
     // MARK: Events
 
+    /// A callback needs less memory than a task. It is never cancelled, because that searches all timers of the loop.
+    private func scheduleHeartbeat() {
+        _ = try? context?.eventLoop.assumeIsolated().scheduleCallback(in: Self.heartbeat, handler: self)
+    }
+
+    func handleScheduledCallback(eventLoop: some EventLoop) {
+        guard context != nil, !isEnded else { return }
+        watch.requestProgress()
+        scheduleHeartbeat()
+    }
+
     /// Asks for events. The answer comes in a later task of the loop, and leads to a write, a wait in line or the end.
     private func pull() { watch.next { self.receive($0) } }
 
@@ -181,7 +204,7 @@ final class WatchStream: ChannelDuplexHandler {
         switch result {
         case .success(let batch?):
             if batch.events.isEmpty, let node, node.status().leader == nil {
-                return end(HTTPProblem(RequestError.unavailable("this node knows no leader; use another")))
+                return end(HTTPProblem(status: .serviceUnavailable, sentence: "this node knows no leader; use another"))
             }
             deliver(batch)
         case .success(nil): end(Self.stopping)
@@ -244,3 +267,6 @@ final class WatchStream: ChannelDuplexHandler {
         }
     }
 }
+
+/// It holds nothing after a flush, and a stream begins with one.
+extension WriteCoalescer: RemovableChannelHandler {}
