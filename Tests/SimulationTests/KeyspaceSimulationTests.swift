@@ -1,5 +1,5 @@
-// Transactions, expiry, leases and watches, while nodes crash, stop, pause, are cut off, come back by snapshot, and have
-// wrong clocks. The seed's lowest bits choose the engine, history, and whether clocks jump.
+// Transactions, expiry, leases and watches, while nodes crash, stop, pause, are cut off, come back by snapshot, and
+// have wrong clocks. The seed's lowest bits choose the engine, history, and whether clocks jump.
 import Base
 import Cluster
 import Foundation

@@ -1,0 +1,380 @@
+// One node of the simulated cluster: the shipped engine, with the world's events in place of its threads and clocks.
+import Base
+import Broker
+import Cluster
+import FileIO
+import GroupService
+import KeyValue
+import Raft
+import SegmentedLog
+import SimulatedIO
+import Storage
+import StrataNode
+import Synchronization
+import Testing
+
+/// Queues the tasks that a node would run on its own threads, until the world runs them.
+final class SimulatedExecutor: BlockingExecutor {
+    private let queue = Mutex<[@Sendable () -> Void]>([])
+
+    func run(_ work: @escaping @Sendable () -> Void) {
+        queue.withLock { $0.append(work) }
+    }
+
+    func takeAll() -> [@Sendable () -> Void] {
+        queue.withLock { queue in
+            let all = queue
+            queue = []
+            return all
+        }
+    }
+}
+
+/// What a node reported.
+final class ReportBox: Sendable {
+    private let content = Mutex<[(kind: Diagnostics.Kind, text: String)]>([])
+    func add(_ kind: Diagnostics.Kind, _ text: String) { content.withLock { $0.append((kind, text)) } }
+    func texts(of kind: Diagnostics.Kind) -> [String] {
+        content.withLock { $0.filter { $0.kind == kind }.map(\.text) }
+    }
+    func removeAll() { content.withLock { $0.removeAll() } }
+}
+
+/// Set when an event is posted to a sleeping host.
+final class WakeFlag: Sendable {
+    private let flag = Atomic<Bool>(false)
+    func set() { flag.store(true, ordering: .relaxed) }
+    func take() -> Bool { flag.exchange(false, ordering: .relaxed) }
+}
+
+final class WorldClock: Sendable {
+    let now = Atomic<UInt64>(0)
+}
+
+/// A node's Unix time, which may be wrong.
+final class SimulatedWallClock: Sendable {
+    let offsetMilliseconds = Atomic<Int64>(0)
+
+    func milliseconds(at world: WorldClock) -> Int64 {
+        1_800_000_000_000 + Int64(world.now.load(ordering: .relaxed) / 1_000_000)
+            + offsetMilliseconds.load(ordering: .relaxed)
+    }
+}
+
+final class SimulatedNode: HostEnvironment {
+    /// The node's identity. Only the address may change at a restart.
+    var member: Member
+    let fileSystem: SimulatedFileSystem
+    unowned let cluster: SimulatedCluster
+    /// The rack that the node reports from its next start on.
+    var rack: String?
+    /// The cluster as a handshake would have described it.
+    let formed: FormedCluster
+    private(set) var node: Node?
+    /// Whether the node has learned of its removal.
+    private(set) var hasDeparted = false
+    private var inbox: HostInbox?
+    private(set) var executor = SimulatedExecutor()
+    /// Increases at each start, stop and crash. Events scheduled in an earlier epoch are ignored.
+    private(set) var epoch = 0
+    private var storageQueue: [StorageRequest] = []
+    /// Storage requests that the log writer has started but not finished.
+    private var storageUnderWay: [StorageRequest] = []
+    private var storageBusy = false
+    /// Stands in for the flag in `node.json` that says this folder has a registry of groups.
+    private(set) var hasRun = false
+    /// What the node reported, by kind.
+    let reports = ReportBox()
+    private var snapshotQueue: [SnapshotTask] = []
+    private var chunkQueue: [SnapshotTask] = []
+    private var chunksBusy = 0
+    private var snapshotBusy = false
+    private var wakeFlag = WakeFlag()
+    /// The time of the next poll of consumer groups and log maintenance.
+    private var nextPoll: UInt64 = 0
+    private static let pollInterval: UInt64 = 50_000_000
+    /// The times until which the process is paused and its log's disk is stalled.
+    var pausedUntil: UInt64 = 0
+    var diskStalledUntil: UInt64 = 0
+    /// The time since which the store's maintenance has been stalled, blocking writers.
+    var maintenanceStuck: UInt64?
+    private var storageSince: UInt64?
+    /// The world's time, for code outside the host's thread.
+    private let clock = WorldClock()
+    private let wallClock = SimulatedWallClock()
+    /// Counts scheduled turns; only the newest one is run.
+    private var schedule = 0
+
+    init(member: Member, formed: FormedCluster, fileSystem: SimulatedFileSystem, cluster: SimulatedCluster) {
+        self.member = member
+        self.formed = formed
+        self.fileSystem = fileSystem
+        self.cluster = cluster
+    }
+
+    var isUp: Bool { node != nil }
+    var counters: HostCounters? { inbox?.counters }
+    var diagnostics: Diagnostics? { inbox?.diagnostics }
+
+    /// Sets the node's Unix time ahead of the true one, or behind it.
+    func setWallClock(aheadMilliseconds: Int64) {
+        wallClock.offsetMilliseconds.store(aheadMilliseconds, ordering: .relaxed)
+    }
+
+    var stateHash: NodeStateHash? {
+        guard let node, let inbox else { return nil }
+        return NodeStateHash(node: node, inbox: inbox, blocking: executor)
+    }
+
+    func start() throws {
+        epoch += 1
+        let flag = WakeFlag()
+        wakeFlag = flag
+        let inbox = HostInbox(diagnostics: Diagnostics { [reports] in reports.add($0, $1()) }) { flag.set() }
+        self.inbox = inbox
+        executor = SimulatedExecutor()
+        storageQueue = []
+        storageUnderWay = []
+        storageBusy = false
+        storageSince = nil
+        snapshotQueue = []
+        snapshotBusy = false
+        chunkQueue = []
+        chunksBusy = 0
+        var options = Node.Options(directory: "data", seed: cluster.world.random.next())
+        options.log.segmentBytes = 16 * 1024
+        options.storage.lsm.memtableBytes = 64 * 1024
+        options.engine = cluster.engine
+        options.rack = rack
+        options.partitionsMax = cluster.partitionsMax
+        options.settings.raft.leaseReads = cluster.leaseReads
+        options.settings.featureLevel = cluster.featureLevel
+        if let snapshots = cluster.snapshots { options.settings.snapshots = snapshots }
+        options.expectsRegistry = hasRun
+        options.history = cluster.history
+        options.wallClock = { [wallClock, world = cluster.world.clock] in wallClock.milliseconds(at: world) }
+        clock.now.store(cluster.world.now, ordering: .relaxed)
+        node = try Node(
+            cluster: formed, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
+            environment: self, blocking: executor, clock: { [clock] in clock.now.load(ordering: .relaxed) })
+        hasRun = true
+        node?.host.departed = { [unowned self] in hasDeparted = true }
+        // Exchange feature levels, as the handshakes in both directions would.
+        for other in cluster.nodes where other !== self {
+            let (own, others, level) = (member.id, other.member.id, cluster.featureLevel)
+            node?.host.noteSupport(of: others, level: level)
+            other.post(.run { $0.noteSupport(of: own, level: level) }, lane: .control)
+        }
+        scheduleTurn(after: 0)
+        if cluster.runsKeyUpkeep { scheduleKeyUpkeep(after: 0) }
+    }
+
+    /// Stands in for the thread that ends keys and leases, and for those that serve watches while the host sleeps.
+    private func scheduleKeyUpkeep(after delay: UInt64) {
+        let epoch = epoch
+        cluster.world.after(delay) { [weak self] in
+            guard let self, epoch == self.epoch, let keeper = node?.keyUpkeep else { return }
+            let now = cluster.world.now
+            guard now >= pausedUntil else { return scheduleKeyUpkeep(after: pausedUntil - now) }
+            clock.now.store(now, ordering: .relaxed)
+            for work in executor.takeAll() { work() }
+            scheduleKeyUpkeep(after: keeper.poll())
+        }
+    }
+
+    /// Simulates a power loss, which loses memory and unsynced sectors.
+    func crash() {
+        guard isUp else { return }
+        node?.host.close()
+        // Clients see their connections break.
+        node?.consumerGroups.failWaiting()
+        node = nil
+        inbox = nil
+        epoch += 1
+        fileSystem.crash()
+        for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .control) }
+        // The bulk lane disconnects after its messages in flight have arrived.
+        let epoch = epoch
+        cluster.world.after(cluster.delayMax) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .bulk) }
+        }
+    }
+
+    /// Simulates SIGTERM: finishes the queued storage requests, seals the logs, and keeps the page cache.
+    func stop() {
+        guard let node else { return }
+        node.host.sealLogs()
+        let requests = storageUnderWay + storageQueue
+        for batch in StorageTurn(requests).batches { perform(batch) }
+        node.host.close()
+        node.store?.close()
+        node.consumerGroups.close()
+        self.node = nil
+        inbox = nil
+        epoch += 1
+        for other in cluster.nodes where other !== self { other.post(.disconnected(member.id), lane: .control) }
+    }
+
+    /// Why the whole node failed, or else why its first unavailable replica is out of service.
+    var refusal: String? { node?.host.failure ?? node?.statuses.outages.first?.reason }
+
+    func post(_ event: HostEvent, lane: PeerLane) {
+        inbox?.post(event, lane: lane)
+    }
+
+    /// Called after every event of the world: a woken host gets its turn a little later.
+    func turnIfWoken() {
+        guard isUp, wakeFlag.take() else { return }
+        scheduleTurn(after: UInt64.random(in: 10_000...200_000, using: &cluster.world.random))
+    }
+
+    private func scheduleTurn(after delay: UInt64) {
+        schedule += 1
+        let (number, epoch) = (schedule, epoch)
+        cluster.world.after(delay) { [weak self] in
+            guard let self, number == schedule, epoch == self.epoch else { return }
+            turn()
+        }
+    }
+
+    private func turn() {
+        guard let node, let inbox else { return }
+        guard cluster.world.now >= pausedUntil else { return scheduleTurn(after: pausedUntil - cluster.world.now) }
+        clock.now.store(cluster.world.now, ordering: .relaxed)
+        let calls = fileSystem.counters
+        let due = node.host.poll(now: cluster.world.now)
+        // This runs in millions of turns, where `#expect` would take most of the time.
+        if fileSystem.counters != calls { Issue.record("the host's thread must never touch the disk") }
+        for work in executor.takeAll() { work() }
+        if cluster.world.random.chance(0.02) { _ = try? node.store?.performMaintenance() }
+        if cluster.world.now >= nextPoll {
+            nextPoll = cluster.world.now + Self.pollInterval
+            node.consumerGroups.poll()
+            let time = Int64(cluster.world.now / 1_000_000) + cluster.skippedMilliseconds
+            node.broker.maintainLogs(now: cluster.world.now, time: time)
+            for work in executor.takeAll() { work() }
+        }
+        let isIdle = due > cluster.world.now && inbox.prepareToSleep()
+        scheduleTurn(after: isIdle ? due - cluster.world.now : 10_000)
+    }
+
+    func submit(_ request: StorageRequest) {
+        storageQueue.append(request)
+        runStorage(epoch)
+    }
+
+    /// Runs all queued requests in one turn with one delay, as the server's log writers do.
+    private func runStorage(_ epoch: Int) {
+        guard epoch == self.epoch, !storageBusy, !storageQueue.isEmpty else { return }
+        storageBusy = true
+        storageSince = cluster.world.now
+        storageUnderWay = storageQueue
+        storageQueue = []
+        if cluster.syncTime > 0 { return runOneByOne(StorageTurn(storageUnderWay).batches.flatMap(\.self), epoch) }
+        var delay = UInt64.random(in: 100_000...cluster.syncDelayMax, using: &cluster.world.random)
+        if diskStalledUntil > cluster.world.now { delay += diskStalledUntil - cluster.world.now }
+        cluster.world.after(delay) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            for batch in StorageTurn(storageUnderWay).batches { perform(batch) }
+            storageUnderWay = []
+            storageBusy = false
+            storageSince = nil
+            runStorage(epoch)
+        }
+    }
+
+    /// Simulates a disk without batching: each group gets its receipt as soon as its own requests are done.
+    private func runOneByOne(_ runs: [StorageTurn.Run], _ epoch: Int) {
+        guard let run = runs.first else {
+            storageUnderWay = []
+            storageBusy = false
+            storageSince = nil
+            return runStorage(epoch)
+        }
+        storageSince = cluster.world.now
+        let syncs = run[0].syncs(with: Array(run.dropFirst()))
+        cluster.world.after(UInt64(syncs) * cluster.syncTime) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            storageUnderWay.removeFirst(run.count)
+            perform([run])
+            runOneByOne(Array(runs.dropFirst()), epoch)
+        }
+    }
+
+    private func perform(_ batch: [StorageTurn.Run]) {
+        var receipts =
+            cluster.world.random.chance(0.5)
+            ? StorageTurn.performTogether(batch) : batch.map { $0[0].perform(with: Array($0.dropFirst())) }
+        for (peer, batch) in StorageReceipt.drainAnswers(of: &receipts) { send(batch, lane: .control, to: peer) }
+        for receipt in receipts {
+            cluster.world.note(receipt.group.rawValue, receipt.sequence)
+            post(.stored(receipt), lane: .control)
+        }
+    }
+
+    func storageBusySince() -> UInt64? { storageSince }
+
+    func maintenanceStuckSince() -> UInt64? { maintenanceStuck }
+
+    /// Applies after a random and sometimes long delay, while the host continues.
+    func submit(_ task: ApplyTask) {
+        let epoch = epoch
+        let delayMax: UInt64 = cluster.world.random.chance(0.1) ? 2_000_000 : 100_000
+        cluster.world.after(UInt64.random(in: 5_000...delayMax, using: &cluster.world.random)) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            post(.applied(task.perform()), lane: .control)
+        }
+    }
+
+    func submit(_ task: SnapshotTask) {
+        if task.isIndependent {
+            chunkQueue.append(task)
+            return runChunks(epoch)
+        }
+        snapshotQueue.append(task)
+        runSnapshotTasks(epoch)
+    }
+
+    private func runSnapshotTasks(_ epoch: Int) {
+        guard epoch == self.epoch, !snapshotBusy, !snapshotQueue.isEmpty else { return }
+        snapshotBusy = true
+        let delay = UInt64.random(in: 100_000...cluster.syncDelayMax, using: &cluster.world.random)
+        cluster.world.after(delay) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            let work = snapshotQueue.removeFirst()
+            let outcome = work.perform { self.send(PeerBatch($0), lane: .snapshot, to: $1) }
+            snapshotBusy = false
+            post(.snapshot(work.group, outcome), lane: .bulk)
+            runSnapshotTasks(epoch)
+        }
+    }
+
+    /// Runs several chunk tasks at once, as a node's threads do. They may finish out of order.
+    private func runChunks(_ epoch: Int) {
+        guard epoch == self.epoch, chunksBusy < SnapshotTask.independentMax, !chunkQueue.isEmpty else { return }
+        chunksBusy += 1
+        let work = chunkQueue.removeFirst()
+        let delay = UInt64.random(in: 100_000...cluster.syncDelayMax, using: &cluster.world.random)
+        cluster.world.after(delay) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            let outcome = work.perform { self.send(PeerBatch($0), lane: .snapshot, to: $1) }
+            chunksBusy -= 1
+            post(.snapshot(work.group, outcome), lane: .bulk)
+            runChunks(epoch)
+        }
+        runChunks(epoch)
+    }
+
+    func fetch(_ fetch: LogFetch) {
+        let epoch = epoch
+        cluster.world.after(200_000) { [weak self] in
+            guard let self, epoch == self.epoch else { return }
+            post(.fetched(fetch.perform()), lane: .bulk)
+        }
+    }
+
+    func send(_ messages: PeerBatch, lane: PeerLane, to peer: NodeID) {
+        cluster.deliver(messages.joined, lane: lane, from: member.id, to: peer)
+    }
+}
