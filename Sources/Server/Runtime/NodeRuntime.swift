@@ -29,7 +29,7 @@ package final class NodeRuntime: Sendable {
     /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
     /// Nanoseconds for which changes are collected before they are matched with watches.
-    static let watchLinger: UInt64 = 1_000_000
+    static let watchLinger: UInt64 = 3_000_000
 
     package let inbox: HostInbox
     let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
