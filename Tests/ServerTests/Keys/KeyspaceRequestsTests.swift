@@ -192,7 +192,7 @@ private final class Streams {
     }
 
     func finish() {
-        for channel in channels { channel.pipeline.fireErrorCaught(ChannelError.eof) }
+        for channel in channels { channel.pipeline.fireErrorCaught(ChannelError.ioOnClosedChannel) }
         desk.loop.advanceTime(by: .seconds(200))
     }
 }

@@ -32,7 +32,7 @@ extension PlainKeysOnly {
         _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
-        read(request, completion: completion)
+        read(request, unless: { false }, completion: completion)
     }
 }
 
