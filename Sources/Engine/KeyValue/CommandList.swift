@@ -85,7 +85,7 @@ enum CommandList {
     /// What a list of the second form adds.
     struct KeyspaceStamp: Hashable {
         var unixMilliseconds: Int64
-        /// The marker of records, if this list is the one that switches the store.
+        /// The marker of records, if the store begins to keep revisions with this list.
         var marker: UInt64
     }
 
@@ -109,7 +109,7 @@ enum CommandList {
         tag(of: payload) != nil
     }
 
-    /// Whether the payload is a list of the second form, which switches the store to keys with revisions.
+    /// Whether the payload is a list of the second form, with which a store begins to keep revisions.
     static func usesKeyspace(_ payload: some Collection<UInt8>) -> Bool {
         tag(of: payload) == .second
     }

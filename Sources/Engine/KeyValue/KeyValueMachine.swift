@@ -1,6 +1,6 @@
 // The key-value group's state machine. Entries are write batches or command lists; the store is an LSM tree (or a hash
 // log) without a log of its own. Only the leader reads a clock, to stamp its proposals, so replicas that applied the
-// same entries have the same rows. The first list of the second form switches the store to keys with revisions.
+// same entries have the same rows. With the first list of the second form the store begins to keep revisions.
 import Base
 public import Cluster
 import FileIO
@@ -247,7 +247,7 @@ public final class KeyValueMachine: StateMachine {
             status.saw(time: sessions.latestTime)
         }
         status.saw(time: stamp.time)
-        // The first list of the second form switches the store.
+        // Revisions begin with the first list of the second form.
         let before: KeyspaceState? =
             state ?? stamp.keyspace.map { KeyspaceState(marker: max($0.marker, 1), base: store.lastSequence) }
         var run = CommandRun(
