@@ -4,6 +4,7 @@ import FrontEndKit
 import KeyValue
 
 /// What a command asks for.
+/// Cases with large payloads are indirect, so that the requests of plain GET and SET are cheap to copy.
 enum RESPRequest {
     /// `GET key`. The key stays in the parser's buffer.
     case get
@@ -13,23 +14,23 @@ enum RESPRequest {
     case setExpiring(valueIndex: Int, milliseconds: Int64)
     /// SET and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new value. DEL
     /// answers the number of keys that existed.
-    case change(KeyOperation)
+    indirect case change(KeyOperation)
     /// Any other command on keys.
     indirect case plan(RESPPlan)
     indirect case scan(RESPScan)
     /// Needs no store. Inside MULTI it is queued, even if it is an error.
-    case reply(RESPReply)
+    indirect case reply(RESPReply)
     /// The command is unknown, has the wrong number of arguments, or is not allowed. Inside MULTI it makes EXEC fail.
-    case refusal(RESPReply)
+    indirect case refusal(RESPReply)
     /// HELLO: the protocol version from here on, and the client's name.
-    case hello(RESPHello)
+    indirect case hello(RESPHello)
     /// AUTH, or HELLO with AUTH, which takes effect only if the credentials are right.
-    case signIn(Credentials, RESPHello?)
+    indirect case signIn(Credentials, RESPHello?)
     /// CLIENT: about the connection itself.
-    case client(RESPClientRequest)
+    indirect case client(RESPClientRequest)
     /// The names are in lower case.
     case info(sections: [String])
-    case transaction(RESPTransaction.Control)
+    indirect case transaction(RESPTransaction.Control)
     /// RESET: the connection becomes like a new one.
     case reset
     /// A line of an HTTP request, as a browser would send it. The connection is closed without an answer.

@@ -24,10 +24,12 @@ package struct RecordHeader: Hashable, Sendable {
     package static func parse(_ stored: UnsafeRawBufferPointer, marker: UInt64) -> (
         header: RecordHeader, valueStart: Int
     )? {
-        var reader: BufferReader = BufferReader(stored)
-        guard marker != 0, reader.read(UInt64.self) == marker, let flags = reader.read(UInt8.self),
-            flags <= hasVersion | hasLease | hasDeadline, let revision = reader.readVarint()
+        // Every GET passes here, and the reader's generic `read` is not specialised across modules.
+        guard marker != 0, stored.count > 8, UInt64(littleEndian: stored.loadUnaligned(as: UInt64.self)) == marker
         else { return nil }
+        let flags: UInt8 = stored[8]
+        var reader: BufferReader = BufferReader(stored, from: 9)
+        guard flags <= hasVersion | hasLease | hasDeadline, let revision = reader.readVarint() else { return nil }
         var header: RecordHeader = RecordHeader(modRevision: revision)
         if flags & hasVersion != 0 {
             guard let age = reader.readVarint(), let version = reader.readVarint() else { return nil }

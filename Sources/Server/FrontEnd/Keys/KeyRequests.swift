@@ -105,6 +105,7 @@ package final class KeyRequests {
     }
 
     /// Serves a read, at once or under the confirmation of this pass.
+    @inline(__always)  // a call would copy the request of every GET
     private func confirm(
         _ read: consuming OpenRequest, key: UnsafeRawBufferPointer, _ consistency: ReadConsistency,
         _ reads: ConfirmedReads
