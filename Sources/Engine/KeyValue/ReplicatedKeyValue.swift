@@ -76,18 +76,24 @@ public final class ReplicatedKeyValue: KeyValueService {
     ) {
         if let error = KeyValueLimits.check(key: key) { return completion(.failure(error)) }
         guard let store else { return completion(.failure(Self.outOfService)) }
-        afterConfirming(consistency, orFail: completion) { [self] in
-            let isAccepted: Bool = blocking.offer { [self] in
-                var bytes: Int = 0
-                if let result = value(of: key, in: store, counting: &bytes) { return completion(result) }
-                readThroughLog([key]) { completion($0[0]) }
-            }
-            if !isAccepted { completion(.failure(.tooManyReads)) }
+        // This spares the closure's allocation.
+        if confirmAtOnce(consistency) { return readConfirmed(key, in: store, completion) }
+        afterConfirming(consistency, orFail: completion) { [self] in readConfirmed(key, in: store, completion) }
+    }
+
+    private func readConfirmed(
+        _ key: [UInt8], in store: any KeyValueStore,
+        _ completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
+    ) {
+        let isAccepted: Bool = blocking.offer { [self] in
+            var bytes: Int = 0
+            if let result = value(of: key, in: store, counting: &bytes) { return completion(result) }
+            readThroughLog([key]) { completion($0[0]) }
         }
+        if !isAccepted { completion(.failure(.tooManyReads)) }
     }
 
     /// Runs `body` once the local store is fresh enough for one read.
-    @inline(__always)  // so that `body` needs no allocation when nothing must be asked
     func afterConfirming<Value>(
         _ consistency: ReadConsistency, orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable () -> Void
@@ -215,7 +221,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             if !followsMachine, status.marker == nil { try status.learnMarker(from: store) }
             // The buffer is only read during the call.
             guard let start = value.withUnsafeBytes(valueStart) else { return nil }
-            value.removeFirst(start)
+            if start > 0 { value.removeFirst(start) }
             return .success(value)
         } catch {
             return .failure(.storage("\(error)"))
