@@ -20,14 +20,19 @@ def fail(sentence):
     sys.exit(f"** {pathlib.Path(sys.argv[0]).name}: {sentence}")
 
 
-def install_tools():
-    """Fetches the packages once, into the build folder."""
+def install_programs():
+    """Fetches conda-forge's programs once, into the build folder."""
     if not (PROGRAMS / "kube-apiserver").exists():
         if shutil.which("micromamba") is None:
             fail(f"install micromamba, or make a conda environment in {PROGRAMS.parent}: {' '.join(CONDA_PACKAGES)}")
         command = ["micromamba", "create", "-y", "-q", "-p", PROGRAMS.parent, "-c", "conda-forge", *CONDA_PACKAGES]
         if subprocess.run(command, check=False).returncode != 0:
             fail("micromamba could not install the programs above")
+
+
+def install_tools():
+    """Fetches the programs and the Python packages once, into the build folder."""
+    install_programs()
     stamp = TOOLS / "installed.txt"
     if not stamp.exists() or stamp.read_text().split() != PYTHON_PACKAGES:
         command = [sys.executable, "-m", "pip", "install", "--quiet", "--upgrade", "--target", TOOLS, *PYTHON_PACKAGES]
