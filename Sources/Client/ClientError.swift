@@ -22,7 +22,7 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         case offsetOutOfRange
         /// A stored record batch can't be read. Reading can resume at ``ClientError/nextOffset``.
         case corruptBatch
-        /// The session, producer id or group membership has expired. This attempt wrote nothing.
+        /// The session, producer id, group membership or held lease has expired. This attempt wrote nothing.
         case sessionExpired
         /// There is no such consumer group.
         case unknownGroup
@@ -40,8 +40,29 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
         case closed
     }
 
+    /// A cause that is more exact than the code. Later releases may add reasons.
+    public struct Reason: Hashable, Sendable, CustomStringConvertible {
+        /// The reason's name.
+        public let description: String
+
+        /// The revision is no longer kept. Read the keys again, and continue from the revision of that read.
+        public static let compacted: Reason = Reason(description: "compacted")
+        /// The request needs the history of keys, which is off.
+        public static let historyOff: Reason = Reason(description: "historyOff")
+        /// The lease has ended or may have, and with it any lock that it held.
+        public static let leaseEnded: Reason = Reason(description: "leaseEnded")
+        /// Somebody else held the lock for the whole wait.
+        public static let notAcquired: Reason = Reason(description: "notAcquired")
+        /// The server is of a release that lacks the call.
+        public static let unsupported: Reason = Reason(description: "unsupported")
+    }
+
     /// The kind of failure, for programs to act on.
     public var code: Code
+    /// The cause of a failed transaction, range, lease, watch or lock; nil if the code says all that is known.
+    public var reason: Reason?
+    /// With ``Reason/compacted``, the oldest revision that can be watched; nil if it is not known.
+    public var oldestRevision: UInt64?
     /// What happened and what to do.
     public var description: String
     /// The offset at which reading can resume; nil if it is not known.
@@ -55,6 +76,11 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     public init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description
+    }
+
+    init(_ code: Code, _ description: String, reason: Reason) {
+        self.init(code, description)
+        self.reason = reason
     }
 
     /// This failure, for a write that an earlier attempt may have carried out.

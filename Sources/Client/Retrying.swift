@@ -72,7 +72,9 @@ extension StrataClient {
         var refusing: Set<String> = []
         var isInDoubt = false
         func last(_ error: ClientError) -> ClientError {
-            isInDoubt && !(effect == .sessionWrite && error.code == .invalid) ? error.afterDoubt : error
+            // A server that lacks the call knows nothing of the first attempt's answer.
+            let isFirstAnswer: Bool = effect == .sessionWrite && error.code == .invalid && error.reason != .unsupported
+            return isInDoubt && !isFirstAnswer ? error.afterDoubt : error
         }
         while true {
             var failure: ClientError

@@ -8,11 +8,11 @@ extension GRPCClient {
     /// Sends one request as a client stream, which is a unary call on the wire.
     /// - Parameter sent: set before the first byte can leave.
     func once<Request: Message, Response: Message>(
-        _ request: Request, _ method: MethodDescriptor, options: CallOptions, sent: SentFlag
+        _ request: Request, _ method: MethodDescriptor, metadata: Metadata = [:], options: CallOptions, sent: SentFlag
     ) async throws -> Response {
         // gRPC runs the producer only when it has a stream on a connection: a call that fails before is certainly not
         // sent.
-        let outgoing = StreamingClientRequest<Request> { writer in
+        let outgoing = StreamingClientRequest<Request>(metadata: metadata) { writer in
             sent.set()
             try await writer.write(request)
         }
