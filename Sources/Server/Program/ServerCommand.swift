@@ -17,7 +17,7 @@ package struct ServerCommand: AsyncParsableCommand {
             ServeCommand.self, ProduceCommand.self, ConsumeCommand.self, TopicsCommand.self, GroupsCommand.self,
             ClusterCommand.self, StorageCommand.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self,
             RecoverCommand.self, DoctorCommand.self, UsersCommand.self, GetCommand.self, SetCommand.self,
-            DeleteCommand.self, ScanCommand.self, WatchCommand.self,
+            DeleteCommand.self, ScanCommand.self, WatchCommand.self, LockCommand.self,
         ],
         defaultSubcommand: ServeCommand.self)
 
