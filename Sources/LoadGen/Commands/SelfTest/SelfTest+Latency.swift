@@ -90,8 +90,9 @@ extension SelfTest {
     static func naiveMethod() throws(LoadGenError) -> SelfTestVerdict {
         let server = try ScriptedServer(stalling)
         defer { server.stop() }
+        // Both ends of the window lie between pauses, so it has exactly one pause for each cycle.
         let plan = KeyValuePlan(
-            endpoints: [server.address], target: "a scripted server", clients: 8, threads: 1, warmupSeconds: 0.1,
+            endpoints: [server.address], target: "a scripted server", clients: 8, threads: 1, warmupSeconds: 0.5,
             windowSeconds: 2 * stalling.cycleSeconds, seed: 3)
         let written = try KeyValueScenario.write(plan, codec: codec, live: LiveCounters())
         let (found, truth) = (written.result.service?.value(at: 0.9) ?? 0, stalling.truth(at: 0.9))
