@@ -152,8 +152,10 @@ package struct GroupsCommand: AsyncParsableCommand {
 
         private func unknownOffsets(among partitions: [PartitionInfo]) -> CommandError {
             let names = partitions.filter { $0.offsets == nil }.map { "\(topic)-\($0.partition)" }
+            let shown: String =
+                names.prefix(8).joined(separator: ", ") + (names.count > 8 ? " and \(names.count - 8) more" : "")
             return .failed(
-                "nothing was changed: the offsets of \(names.joined(separator: ", ")) are unknown, because no leader "
+                "nothing was changed: the offsets of \(shown) are unknown, because no leader "
                     + "answers; start the nodes that are down, or choose other partitions with --partition")
         }
 
