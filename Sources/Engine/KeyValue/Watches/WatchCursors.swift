@@ -30,6 +30,12 @@ struct WatchCursors: Sendable {
         var isBehind: Bool { next <= lastMatch }
     }
 
+    /// What a watcher that is behind reads from the ring. Watchers with the same gap share one batch.
+    private struct Gap: Hashable {
+        var query: WatchQuery
+        let last: UInt64
+    }
+
     /// The bytes of the ring that one turn matches, and that it reads for one watcher and for all that are behind.
     private static let sliceBytes: Int = 256 * 1024
     private static let catchUpBytesMax: Int = 8 * 1024 * 1024
@@ -168,22 +174,32 @@ struct WatchCursors: Sendable {
     /// Reads the ring for watchers that have asked and are behind, in turns.
     mutating func catchUp() {
         var bytes: Int = 0
+        var read: [Gap: WatchBatch] = [:]
         let waiting: [UInt64] = exchange(&behind, with: [])
         for (place, watcher) in waiting.enumerated() {
             guard bytes < Self.catchUpBytesMax else { return behind.insert(contentsOf: waiting[place...], at: 0) }
             guard let cursor: Cursor = cursors[watcher], cursor.end == nil else { continue }
-            let last: UInt64 = cursor.lastMatch
-            guard let slice: ChangeRing.Slice = ring.slice(from: cursor.next, through: last, bytesMax: Self.sliceBytes)
-            else {
+            var gap: Gap = Gap(query: cursor.query, last: cursor.lastMatch)
+            gap.query.from = cursor.next
+            guard let batch: WatchBatch = read[gap] ?? readRing(for: cursor, counting: &bytes) else {
                 toReplay.append(watcher)
                 continue
             }
-            bytes += slice.lists.reduce(0) { $0 + $1.byteCount }
-            var batch: WatchBatch = slice.batch(of: cursor.query.range, from: cursor.next)
-            if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
+            if waiting.count > 1 { read[gap] = batch }
             cursors[watcher]?.isCatchingUp = false
             deliver(fromRing: batch, to: watcher, cursor.query)
         }
+    }
+
+    /// Nil if the ring does not reach back to the watcher.
+    private func readRing(for cursor: Cursor, counting bytes: inout Int) -> WatchBatch? {
+        let last: UInt64 = cursor.lastMatch
+        guard let slice: ChangeRing.Slice = ring.slice(from: cursor.next, through: last, bytesMax: Self.sliceBytes)
+        else { return nil }
+        bytes += slice.lists.reduce(0) { $0 + $1.byteCount }
+        var batch: WatchBatch = slice.batch(of: cursor.query.range, from: cursor.next)
+        if !cursor.query.returnsPrevious { batch.events = batch.events.withoutPrevious }
+        return batch
     }
 
     /// The next read of history that may begin.
