@@ -76,6 +76,9 @@ package final class WatchHub: Sendable {
     /// The open watches.
     package var watchCount: Int { mailbox.withLock { $0.watchCount } }
 
+    /// The newest revision that this node has applied.
+    package var revision: UInt64 { ring.bounds.newest }
+
     /// Ends all watches, and refuses new ones.
     package func stop() {
         let hasWatches: Bool = mailbox.withLock { mailbox in

@@ -130,6 +130,9 @@ package final class KeyWatch: Sendable {
 }
 
 extension KeyRequests {
+    /// The newest revision that this node has applied; 0 before it has started.
+    package var appliedRevision: UInt64 { (try? findStore().get())?.watches?.revision ?? 0 }
+
     /// Opens a watch. The front end counts this request, in the metrics and against the rates.
     /// - Parameters:
     ///   - period: after each such period without events, the watch gives a progress notice.

@@ -1,0 +1,95 @@
+// The way from a Watch stream to its transport. Messages leave in their order, and wait here while the client's window
+// is full. The stream adds nothing new of its own accord meanwhile, so at most one batch of each watch waits.
+import FrontEndKit
+import GRPCCore
+import NIOCore
+
+/// The unsent responses of one stream.
+final class WatchOutbox {
+    private struct Message {
+        let head: [UInt8]
+        let body: [UInt8]
+        let events: EncodedEvents?
+    }
+
+    private let call: EtcdCallID
+    private let shared: WatchLoop
+    /// Nil once the stream is over.
+    private var transport: (any EtcdTransport)?
+    private var waiting: CircularBuffer<Message> = CircularBuffer(initialCapacity: 1)
+    private var needsFlush: Bool = false
+    /// The transport has had no room, so it will call ``EtcdCalls/resume()``.
+    private(set) var isBlocked: Bool = false
+    /// The seconds since the transport last had room.
+    private(set) var stalledSeconds: Int = 0
+
+    init(_ call: EtcdCallID, transport: any EtcdTransport, in shared: WatchLoop) {
+        self.call = call
+        self.transport = transport
+        self.shared = shared
+    }
+
+    /// Whether a message would leave at once.
+    func isFree() -> Bool { waiting.isEmpty && hasRoom() }
+
+    func send(_ response: WatchResponse) { send(response, [], of: nil) }
+
+    /// Sends events as one response, or as fragments that nothing comes between.
+    func send(_ events: EncodedEvents, to id: Int64, through revision: UInt64) {
+        for (place, part) in events.parts.enumerated() {
+            send(
+                WatchResponse(id: id, revision: revision, isFragment: place < events.parts.count - 1), part, of: events)
+        }
+    }
+
+    /// Sends what waits, as far as there is room.
+    func drain() {
+        while !waiting.isEmpty, hasRoom() {
+            let message: Message = waiting.removeFirst()
+            if let events: EncodedEvents = message.events { shared.release(events) }
+            transmit(message.head, message.body)
+        }
+    }
+
+    func flush() {
+        if exchange(&needsFlush, with: false) { transport?.flush() }
+    }
+
+    func resumeInput() { transport?.resumeInput(of: call) }
+
+    /// Call it once a second.
+    func tick() {
+        if isBlocked { stalledSeconds += 1 }
+    }
+
+    /// Ends the call. What waits is dropped: the client resumes after the last whole response that it has read.
+    func finish(with failure: RPCError) {
+        transport?.finish(call, with: failure)
+        transport?.flush()
+    }
+
+    func close() {
+        transport = nil
+        while let message: Message = waiting.popFirst() {
+            if let events: EncodedEvents = message.events { shared.release(events) }
+        }
+    }
+
+    private func hasRoom() -> Bool {
+        isBlocked = transport?.room(forCall: call) != .free
+        if !isBlocked { stalledSeconds = 0 }
+        return !isBlocked
+    }
+
+    private func send(_ response: WatchResponse, _ body: [UInt8], of events: EncodedEvents?) {
+        let head: [UInt8] = response.encoded(under: shared.header(revision: response.revision))
+        if isFree() { return transmit(head, body) }
+        if let events { shared.hold(events) }
+        waiting.append(Message(head: head, body: body, events: events))
+    }
+
+    private func transmit(_ head: [UInt8], _ body: [UInt8]) {
+        transport?.send(head, body, on: call)
+        needsFlush = true
+    }
+}
