@@ -30,7 +30,7 @@ enum LabRun {
         }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: options.debugOk)
         SignalThread.start()
-        let external = try options.externalTarget()
+        let external = try options.externalTarget(speaksEtcd: plans[0].kind == .kubernetes)
         if let external { for plan in plans { try check(plan, on: external) } }
         if !options.noWrite { warnIfUnwritable(results: options.results) }
         var estimates: [Double] = plans.map { $0.expectedSeconds(isEmbedded: external == nil) ?? 0 }
@@ -145,14 +145,15 @@ enum LabRun {
         let checkout = executable.flatMap { PackageCheckout.containing(executable: $0)?.folder }
         let environment = RunEnvironment.capture(dataFolder: folder, checkout: checkout)
         let running = external?.running
-        let nodes = running?.members.count ?? plan.nodes
+        var nodes: Int = running?.members.count ?? plan.nodes
+        if case .etcd(let endpoints) = external { nodes = endpoints.count }
         // Embedded servers report their facts later, once they run.
         let facts = running?.facts ?? ServerFacts()
         var identity = RunIdentity(
             host: environment.host, backend: facts.backend, allocator: facts.allocator, durability: facts.durability,
             topology: external == nil ? "colocated-\(nodes)" : "external", engine: facts.engine,
             transport: facts.transport, fault: facts.fault)
-        if running != nil { identity.security = ClusterAccess.current.label }
+        if external != nil { identity.security = ClusterAccess.current.label }
         if plan.security != .off { identity.security = plan.security.rawValue }
         var report = RunReport(
             run: "", suite: plan.kind.rawValue, name: plan.name, command: plan.command, started: started,

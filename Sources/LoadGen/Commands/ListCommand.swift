@@ -56,6 +56,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
                 Row(
                     "Strata, gRPC",
                     "by the Swift client: records and groups, and the keys of a running cluster without RESP"),
+                Row("etcd's API", "kubernetes, peers etcd: the same requests to Strata and to etcd"),
             ]
                 + PeerProgram.allCases.map { program in
                     let missing = "not installed (Debian: \(program.package))"
@@ -97,6 +98,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
             Row("failover", "suite, failover: writes at a steady rate while leaders are disturbed"),
             Row("chaos", "chaos: writes at a steady rate while everything breaks"),
             Row("group_settle, group_commit", "groups: members join and leave, offsets are committed"),
+            Row("kubernetes_*", "kubernetes: updates by compare-and-set, paged lists, and events of watchers"),
             Row("storage_*", "storage: " + StorageVerb.allCases.map(\.rawValue).joined(separator: " ")),
             Row("disk", "disk randread, disk append: one pattern of I/O through a backend"),
         ]

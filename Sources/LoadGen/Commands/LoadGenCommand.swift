@@ -22,7 +22,7 @@ struct LoadGenCommand: ParsableCommand {
         version: RunEnvironment.version,
         subcommands: [
             SuiteCommand.self, RunCommand.self, FailoverCommand.self, ChaosCommand.self, BrokerCommand.self,
-            GroupsCommand.self, KafkaCommand.self,
+            GroupsCommand.self, KafkaCommand.self, KubernetesCommand.self,
             PartitionsCommand.self, SoakCommand.self, StorageCommand.self, DiskCommand.self, CompareCommand.self,
             PeersCommand.self, CostsCommand.self, SearchCommand.self, SweepCommand.self, SelfTestCommand.self,
             DoctorCommand.self, ClusterCommand.self, ListCommand.self, ReportCommand.self, TrendCommand.self,

@@ -92,7 +92,8 @@ struct ProducePipeline: Pipeline {
     }
 
     mutating func receive(_ bytes: UnsafeRawBufferPointer, answer: (Int, RESPReply) -> Void) throws -> Int {
-        try session.receive(bytes) { _, message in
+        try session.receive(bytes) { _, received in
+            let message: [UInt8] = Array(try received.message())
             let response: Strata_V1_ProduceResponse = try Strata_V1_ProduceResponse(serializedBytes: message)
             guard response.error.rawValue == 0 else {
                 throw LoadGenError.cluster("error \(response.error.rawValue): \(response.errorMessage)")

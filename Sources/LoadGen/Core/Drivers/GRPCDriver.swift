@@ -65,9 +65,10 @@ struct KeyCalls: Pipeline {
     mutating func drain(into output: inout [UInt8]) { session.drain(into: &output) }
 
     mutating func receive(_ bytes: UnsafeRawBufferPointer, answer: (Int, RESPReply) -> Void) throws -> Int {
-        try session.receive(bytes) { stream, message in
+        try session.receive(bytes) { stream, received in
+            let message: UnsafeRawBufferPointer = try received.message()
             guard let call = calls.removeValue(forKey: stream) else { return }
-            let found: KeyAnswer = call.isPut ? .stored : try driver.answer(toGet: message)
+            let found: KeyAnswer = call.isPut ? .stored : try driver.answer(toGet: Array(message))
             found.withReply { answer(call.client, $0) }
         }
     }

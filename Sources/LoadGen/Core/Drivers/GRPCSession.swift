@@ -1,12 +1,26 @@
 // The client's side of one gRPC connection, as HTTP/2 frames (RFC 9113) without a socket. A call is an entry in a
 // table. A client library costs more processor time for a call than the servers do, so it would measure itself.
-// Whatever is not a successful call is an error of the whole connection.
 import NIOCore
 import NIOHPACK
 
 struct GRPCSession {
     enum FrameType: UInt8 {
         case data = 0, headers = 1, reset = 3, settings = 4, ping = 6, goAway = 7, windowUpdate = 8
+    }
+
+    /// What came on a stream.
+    enum Answer {
+        /// Unsafe: valid only during the call that delivers it.
+        case message(UnsafeRawBufferPointer)
+        /// The call has ended with this gRPC status.
+        case refusal(status: String, reason: String)
+
+        func message() throws(LoadGenError) -> UnsafeRawBufferPointer {
+            switch self {
+            case .message(let bytes): return bytes
+            case .refusal(_, let reason): throw .cluster(reason)
+            }
+        }
     }
 
     private struct Stream {
@@ -28,8 +42,9 @@ struct GRPCSession {
     private static let frameBytesMax: Int = 16_384
     private static let firstWindowBytes: Int = 65_535
     private static let receiveWindowBytes: Int = 1 << 30
-    static let answerBytesMax: Int = 4 << 20
 
+    private let answerBytesMax: Int
+    private var metadata: [(String, String)] = []
     private var output: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
     private var streams: [Int: Stream] = [:]
     private var nextStream: Int = 1
@@ -43,11 +58,19 @@ struct GRPCSession {
     private var headerBuffer: ByteBuffer = ByteBuffer()
     /// The last header block, if it only refers to the table and can therefore be sent again.
     private var repeatable: (path: String, block: [UInt8])?
+    /// The server's last headers and its last good trailers, while they only refer to an unchanged table.
+    private var knownBlocks: (headers: [UInt8], trailers: [UInt8]) = ([], [])
 
-    init() {
+    init(answerBytesMax: Int = 4 << 20) {
+        self.answerBytesMax = answerBytesMax
         // No push, and the receive window of streams.
         write(.settings, on: 0, [0, 2, 0, 0, 0, 0, 0, 4] + Self.bigEndian(Self.receiveWindowBytes))
         write(.windowUpdate, on: 0, Self.bigEndian(Self.receiveWindowBytes - Self.firstWindowBytes))
+    }
+
+    mutating func sendWithEachCall(_ name: String, _ value: String) {
+        metadata.append((name, value))
+        repeatable = nil
     }
 
     /// Begins a call and returns its stream.
@@ -90,7 +113,7 @@ struct GRPCSession {
 
     /// Reads all whole frames, and calls `deliver` with each answer and its stream.
     /// - Returns: the number of bytes that it has consumed.
-    mutating func receive(_ bytes: UnsafeRawBufferPointer, deliver: (Int, [UInt8]) throws -> Void) throws -> Int {
+    mutating func receive(_ bytes: UnsafeRawBufferPointer, deliver: (Int, Answer) throws -> Void) throws -> Int {
         var start: Int = 0
         while bytes.count - start >= Self.frameHeadBytes {
             let length: Int = Self.number(bytes[start..<start + 3])
@@ -109,24 +132,26 @@ struct GRPCSession {
 
     private mutating func handle(
         _ type: FrameType, flags: UInt8, on id: Int, _ payload: UnsafeRawBufferPointer,
-        _ deliver: (Int, [UInt8]) throws -> Void
+        _ deliver: (Int, Answer) throws -> Void
     ) throws {
         switch type {
         case .data:
             credit(payload.count, on: id)
-            let content: UnsafeRawBufferPointer = try Self.content(payload, flags: flags & Self.padded)
-            streams[id]?.received.append(contentsOf: content)
-            guard streams[id]?.received.count ?? 0 <= Self.answerBytesMax else {
-                throw Self.malformed("an answer of more than 4 MiB")
-            }
-            while streams[id]?.isUnary == false, let message = nextMessage(on: id) { try deliver(id, message) }
+            try receiveData(try Self.content(payload, flags: flags & Self.padded), on: id, deliver)
         case .headers:
-            guard try endsCall(flags: flags, payload) else { return }
-            guard streams[id]?.isUnary == true, let message = nextMessage(on: id) else {
-                throw LoadGenError.cluster("the server ended a call without an answer")
+            let refusal: Answer? = try refusal(flags: flags, payload)
+            guard flags & Self.endStream != 0 else { return }
+            let stream: Stream? = streams.removeValue(forKey: id)
+            if let refusal {
+                waiting.removeAll { $0.stream == id }
+                return try deliver(id, refusal)
             }
-            streams[id] = nil
-            try deliver(id, message)
+            // Unsafe: the answer is used only during the call.
+            try (stream?.received ?? []).withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
+                guard stream?.isUnary == true, let message: UnsafeRawBufferPointer = Self.message(in: bytes, at: 0)
+                else { throw LoadGenError.cluster("the server ended a call without an answer") }
+                try deliver(id, .message(message))
+            }
         case .settings where flags & Self.acknowledgement == 0:
             for start in stride(from: 0, to: payload.count - 5, by: 6) {
                 // Only the initial window of streams matters here.
@@ -151,29 +176,69 @@ struct GRPCSession {
         }
     }
 
-    /// Decodes a header block. Throws if it ends its call with another status than OK.
-    private mutating func endsCall(flags: UInt8, _ payload: UnsafeRawBufferPointer) throws -> Bool {
+    private mutating func receiveData(
+        _ content: UnsafeRawBufferPointer, on id: Int, _ deliver: (Int, Answer) throws -> Void
+    ) throws {
+        guard let index = streams.index(forKey: id) else { return }
+        let (isUnary, heldBytes): (Bool, Int) = (streams.values[index].isUnary, streams.values[index].received.count)
+        guard heldBytes + content.count <= answerBytesMax else {
+            throw Self.malformed("an answer of more than \(answerBytesMax >> 20) MiB")
+        }
+        if !isUnary, heldBytes == 0 {
+            // Most messages of a stream lie within one frame, and need no copy.
+            let used: Int = try Self.deliverMessages(in: content, on: id, deliver)
+            streams.values[index].received.append(contentsOf: UnsafeRawBufferPointer(rebasing: content[used...]))
+            return
+        }
+        streams.values[index].received.append(contentsOf: content)
+        guard !isUnary else { return }
+        // Unsafe: the messages are used only during the call.
+        let used: Int = try streams.values[index].received.withUnsafeBytes {
+            try Self.deliverMessages(in: $0, on: id, deliver)
+        }
+        streams.values[index].received.removeFirst(used)
+    }
+
+    /// - Returns: the number of bytes of the whole messages.
+    private static func deliverMessages(
+        in bytes: UnsafeRawBufferPointer, on id: Int, _ deliver: (Int, Answer) throws -> Void
+    ) throws -> Int {
+        var used: Int = 0
+        while let message: UnsafeRawBufferPointer = message(in: bytes, at: used) {
+            try deliver(id, .message(message))
+            used += messageHeadBytes + message.count
+        }
+        return used
+    }
+
+    /// The message whose head is at `offset`, if it is whole.
+    private static func message(in bytes: UnsafeRawBufferPointer, at offset: Int) -> UnsafeRawBufferPointer? {
+        let start: Int = offset + messageHeadBytes
+        guard start <= bytes.count else { return nil }
+        let end: Int = start + number(bytes[offset + 1..<start])
+        return end <= bytes.count ? UnsafeRawBufferPointer(rebasing: bytes[start..<end]) : nil
+    }
+
+    /// Decodes a header block. Nil unless it ends its call with another status than OK.
+    private mutating func refusal(flags: UInt8, _ payload: UnsafeRawBufferPointer) throws -> Answer? {
         guard flags & Self.endHeaders != 0 else { throw Self.malformed("headers that are longer than a frame") }
         let block: UnsafeRawBufferPointer = try Self.content(payload, flags: flags)
+        let endsCall: Bool = flags & Self.endStream != 0
+        if !block.isEmpty, block.elementsEqual(endsCall ? knownBlocks.trailers : knownBlocks.headers) { return nil }
         headerBuffer.clear()
         headerBuffer.writeBytes(block)
         let headers: HPACKHeaders = try decoder.decodeHeaders(from: &headerBuffer)
-        guard flags & Self.endStream != 0 else { return false }
-        let status: String = headers.first(name: "grpc-status") ?? "none"
+        // Each such byte is a whole field from the table (RFC 7541, 6.1). Any other block may have changed the table.
+        let isIndexed: Bool = block.allSatisfy { $0 > 0x80 && $0 < 0xFF }
+        if !isIndexed { knownBlocks = ([], []) }
+        let status: String = endsCall ? headers.first(name: "grpc-status") ?? "none" : "0"
         guard status == "0" else {
-            throw LoadGenError.cluster("gRPC status \(status): \(headers.first(name: "grpc-message") ?? "no message")")
+            let message: String = headers.first(name: "grpc-message") ?? "no message"
+            return .refusal(status: status, reason: "gRPC status \(status): \(message)")
         }
-        return true
-    }
-
-    private mutating func nextMessage(on id: Int) -> [UInt8]? {
-        guard let count = streams[id]?.received.count, count >= Self.messageHeadBytes,
-            let end = streams[id].map({ Self.messageHeadBytes + Self.number($0.received[1..<Self.messageHeadBytes]) }),
-            end <= count
-        else { return nil }
-        let message: [UInt8]? = streams[id].map { Array($0.received[Self.messageHeadBytes..<end]) }
-        streams[id]?.received.removeFirst(end)
-        return message
+        if isIndexed, endsCall { knownBlocks.trailers = Array(block) }
+        if isIndexed, !endsCall { knownBlocks.headers = Array(block) }
+        return nil
     }
 
     /// Opens the receive windows again when half of one is used.
@@ -192,10 +257,11 @@ struct GRPCSession {
 
     private mutating func headerBlock(_ path: String) throws -> [UInt8] {
         if let repeatable, repeatable.path == path { return repeatable.block }
-        let headers: HPACKHeaders = [
+        var headers: HPACKHeaders = [
             ":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost",
             "content-type": "application/grpc", "te": "trailers",
         ]
+        headers.add(contentsOf: metadata)
         headerBuffer.clear()
         try encoder.encode(headers: headers, to: &headerBuffer)
         let block: [UInt8] = Array(headerBuffer.readableBytesView)

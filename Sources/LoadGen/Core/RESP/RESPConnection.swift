@@ -21,6 +21,7 @@ final class RESPConnection {
     private var incomingEnd = 0
     private var tls: TLSSession?
     private let access = ClusterAccess.current
+    private let speaksGRPC: Bool
     private var address: SocketAddress?
     /// The socket is connected, and the answer to the greeting has not come yet.
     private var isGreeting = false
@@ -29,8 +30,11 @@ final class RESPConnection {
 
     static let incomingBytesMax = RESPParser.bulkBytesMax + RESPParser.lineBytesMax
 
-    /// - Parameter requestBytesMax: the largest request that will be written; the outgoing buffer holds one.
-    init(requestBytesMax: Int, incomingBytes: Int = 4096) {
+    /// - Parameters:
+    ///   - requestBytesMax: the largest request that will be written; the outgoing buffer holds one.
+    ///   - speaksGRPC: TLS asks for HTTP/2, and the owner signs in itself.
+    init(requestBytesMax: Int, incomingBytes: Int = 4096, speaksGRPC: Bool = false) {
+        self.speaksGRPC = speaksGRPC
         let greetingBytes = access.respGreeting?.count ?? 0
         outgoing = .allocate(byteCount: max(requestBytesMax, greetingBytes), alignment: 16)
         incoming = .allocate(byteCount: incomingBytes, alignment: 16)
@@ -62,13 +66,13 @@ final class RESPConnection {
             close()
             return false
         }
-        guard let greeting = access.respGreeting, let address else {
-            state = .open
-            return true
-        }
-        if let context = access.context {
+        if let context = speaksGRPC ? access.grpcContext : access.context, let address {
             tls = try? TLSSession(socket: descriptor, to: address, context: context)
             guard tls != nil else { return false }
+        }
+        guard !speaksGRPC, let greeting = access.respGreeting else {
+            state = .open
+            return true
         }
         isGreeting = true
         compose { buffer in
@@ -78,11 +82,15 @@ final class RESPConnection {
         return flush()
     }
 
+    /// Why TLS has ended the connection, if a certificate was refused.
+    var tlsRefusal: String? {
+        guard let error = tls?.failure, let address else { return nil }
+        return ClientError.tlsRefusal(error, by: "\(address)")?.description
+    }
+
     private func continueGreeting() -> Bool {
         let isAlive = receive() && flush()
-        if let error = tls?.failure, let address {
-            refusal = ClientError.tlsRefusal(error, by: "\(address)")?.description
-        }
+        if tls?.failure != nil { refusal = tlsRefusal }
         switch nextReply() {
         case .incomplete: return isAlive
         case .malformed: return false

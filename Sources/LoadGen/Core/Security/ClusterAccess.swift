@@ -43,6 +43,8 @@ package struct ClusterAccess: Sendable {
     private var passwordBytes: [UInt8]?
     /// For RESP connections.
     private(set) var context: NIOSSLContext?
+    /// For a load's own gRPC connections.
+    private(set) var grpcContext: NIOSSLContext?
     /// The flags that give another LoadGen process the same access.
     package private(set) var arguments: [String] = []
     /// The word in a result's identity; nil without TLS.
@@ -69,6 +71,11 @@ package struct ClusterAccess: Sendable {
             credentials = options.credentials
             passwordBytes = options.passwordBytes
             context = try options.tls.map { try NIOSSLContext(configuration: $0.configuration) }
+            grpcContext = try options.tls.map { (tls: ClientTLS) -> NIOSSLContext in
+                var configuration: TLSConfiguration = tls.configuration
+                configuration.applicationProtocols = ["h2"]
+                return try NIOSSLContext(configuration: configuration)
+            }
             let hasUser = options.credentials != nil || flags.certFile != nil
             if tls != nil { label = (hasUser ? SecurityLevel.full : .tls).rawValue }
         } catch {

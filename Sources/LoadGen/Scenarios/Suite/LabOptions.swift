@@ -257,8 +257,9 @@ package struct LabOptions: ParsableArguments {
     }
 
     /// Returns the external server or cluster, if one was given. Blocks the main thread during discovery.
-    package func externalTarget() throws(LoadGenError) -> Target? {
-        if let scriptedServer { return .scripted(try SocketAddress(parsing: scriptedServer)) }
+    /// - Parameter speaksEtcd: the endpoints are taken as they are, and may be those of another system.
+    package func externalTarget(speaksEtcd: Bool = false) throws(LoadGenError) -> Target? {
+        if let scriptedServer, !speaksEtcd { return .scripted(try SocketAddress(parsing: scriptedServer)) }
         guard let endpoints else { return nil }
         let addresses: [String] = TypedValue.list(endpoints)
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
@@ -270,8 +271,10 @@ package struct LabOptions: ParsableArguments {
         var access: AccessOptions = self.access
         let typed: [String] = addresses + TypedValue.list(respEndpoints ?? "")
         if typed.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
+        // The environment's credentials are meant for Strata.
         ClusterAccess.current = try ClusterAccess(
-            arguments: access.arguments, environment: ProcessInfo.processInfo.environment)
+            arguments: access.arguments, environment: speaksEtcd ? [:] : ProcessInfo.processInfo.environment)
+        if speaksEtcd { return .etcd(try addresses.map(SocketAddress.init(parsing:))) }
         return .running(try RunningCluster(endpoints: addresses, resp: resp))
     }
 }

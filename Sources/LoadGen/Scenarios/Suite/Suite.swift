@@ -74,6 +74,7 @@ package final class Suite {
         var steps = (plan.runsScenarios ? 4 : 0) + 1
         if plan.kind == .main, target.respEndpoints.count > 1 { steps += 1 }
         if plan.kind == .chaos { return 3 }
+        if plan.kind == .kubernetes { return target.cluster == nil ? 3 : 4 }
         if plan.rates?.workload == .keyMix { return 4 }
         if plan.kind == .groups || plan.rates != nil { return 3 }
         if let workload = plan.workload?.workload { return workload.reads || workload.mix != nil ? 4 : 3 }
@@ -151,6 +152,7 @@ package final class Suite {
             if plan.kind == .partitions { return try manyPartitions(cluster) }
             if plan.kind == .soak { return try soak(cluster) }
         }
+        if let workload = plan.kubernetes { return try measure(workload) }
         if plan.runsScenarios {
             try measureBroker()
             try writeKeys()
@@ -344,18 +346,22 @@ package final class Suite {
         }
     }
 
+    /// Kills and starts all nodes of the embedded cluster, so that what is read back comes from their disks.
+    func restartNodes() throws(LoadGenError) {
+        guard let cluster = target.cluster else { return }
+        progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
+        for index in cluster.nodes.indices { _ = cluster.kill(index) }
+        try cluster.startAll()
+        _ = try cluster.waitForLeader()
+        watchNodes()
+    }
+
     private func verify() throws(LoadGenError) {
         let live = LiveCounters()
         progress.begin("verify", "reading back the tracked writes", seconds: 5, live: live)
         if let unverifiedRowsNote { progress.say("verify: \(unverifiedRowsNote)") }
         var result = VerificationResult(afterRestart: target.cluster != nil)
-        if let cluster = target.cluster {
-            progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
-            for index in cluster.nodes.indices { _ = cluster.kill(index) }
-            try cluster.startAll()
-            _ = try cluster.waitForLeader()
-            watchNodes()
-        }
+        try restartNodes()
         let begun = MonotonicClock.now()
         let keys = ledgers.filter { !$0.touched.isEmpty }
         if !keys.isEmpty {
@@ -392,7 +398,7 @@ package final class Suite {
         report.checks.append(log.check)
     }
 
-    private func checkVerification(_ result: VerificationResult) {
+    func checkVerification(_ result: VerificationResult) {
         report.checks.append(
             Check(
                 "acknowledged_writes_present", passed: result.lost == 0 && result.corrupt == 0,

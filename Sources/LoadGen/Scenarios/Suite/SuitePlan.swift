@@ -6,7 +6,7 @@ package import LoadCore
 /// What a run does.
 package struct SuitePlan: Hashable, Sendable {
     package enum Kind: String, Hashable, Sendable {
-        case main, quick, failover, chaos, broker, groups, partitions, soak, search, sweep, run
+        case main, quick, failover, chaos, broker, groups, partitions, soak, search, sweep, run, kubernetes
     }
 
     package var kind: Kind
@@ -43,6 +43,8 @@ package struct SuitePlan: Hashable, Sendable {
     package var rates: RatePlan?
     /// Set for `run`.
     package var workload: WorkloadPlan?
+    /// Set for `kubernetes`.
+    var kubernetes: KubernetesPlan?
     package var keepData = false
     package var progress = ProgressStyle.auto
     /// Extra command-line options for each server.
@@ -103,6 +105,7 @@ package struct SuitePlan: Hashable, Sendable {
         case .failover: return frame + faults
         case .chaos, .soak: return frame + 1.1 * chaosSeconds
         case .run: return frame + writes + (workload.map { $0.workload.mix == nil ? 2 : Double($0.keys) / 20_000 } ?? 0)
+        case .kubernetes: return frame + writes + Double(kubernetes?.keys ?? 0) / 5000
         case .search, .sweep:
             return rates.map { frame + $0.expectedSeconds }
         case .groups, .partitions: return nil

@@ -8,6 +8,8 @@ package enum Target {
     case running(RunningCluster)
     /// The self-test's server, which supports only SET and GET.
     case scripted(SocketAddress)
+    /// Servers of which only etcd's API is known.
+    case etcd([SocketAddress])
 
     /// The embedded cluster, whose nodes LoadGen starts and stops; nil for other targets.
     package var cluster: EmbeddedCluster? {
@@ -23,8 +25,13 @@ package enum Target {
         switch self {
         case .embedded(let cluster): cluster.grpcEndpoints.map(\.description)
         case .running(let cluster): cluster.grpcEndpoints
-        case .scripted: []
+        case .scripted, .etcd: []
         }
+    }
+
+    /// Where etcd's API is served; empty for targets that `LoadGen kubernetes` never has.
+    package var etcdEndpoints: [SocketAddress] {
+        if case .etcd(let endpoints) = self { endpoints } else { cluster?.grpcEndpoints ?? [] }
     }
 
     package var respEndpoints: [SocketAddress] {
@@ -32,6 +39,7 @@ package enum Target {
         case .embedded(let cluster): cluster.respEndpoints
         case .running(let cluster): cluster.respEndpoints
         case .scripted(let address): [address]
+        case .etcd: []
         }
     }
 
@@ -41,6 +49,7 @@ package enum Target {
         case .embedded(let cluster): cluster.nodes[try cluster.waitForLeader()].resp
         case .running(let cluster): try cluster.keyLeader()
         case .scripted(let address): address
+        case .etcd: nil
         }
     }
 }

@@ -1,0 +1,134 @@
+// The gRPC connections of a load on etcd's API, all on the calling thread, with the TLS and the credentials of
+// `ClusterAccess.current`. A connection that breaks ends the load.
+import Base
+import Foundation
+import StrataClient
+import StrataProtocol
+import SwiftProtobuf
+
+/// Carries calls, and tells the time in nanoseconds. Tests put a store in its place.
+protocol EtcdChannel: AnyObject {
+    func now() -> UInt64
+    /// Queues a call. Its answers come back with `tag`.
+    func call(_ path: String, _ message: [UInt8], on connection: Int, tag: Int) throws
+    /// Queues a call that stays open, with its first messages.
+    func stream(_ path: String, _ messages: [[UInt8]], on connection: Int, tag: Int) throws
+    /// Sends what is queued, and waits until something comes or until `deadline`. `handle` must not queue anything.
+    func exchange(until deadline: UInt64, _ handle: (_ tag: Int, GRPCSession.Answer) throws -> Void) throws
+}
+
+extension EtcdChannel {
+    /// Makes one call while no other is open, and waits for its answer.
+    func ask<Answer: Message>(_ path: String, _ request: some Message) throws -> Answer {
+        try call(path, request.serializedBytes(), on: 0, tag: 0)
+        let deadline: UInt64 = now() + EtcdLoad.patienceNanoseconds
+        var bytes: [UInt8]?
+        while now() < deadline {
+            try exchange(until: deadline) { bytes = Array(try $1.message()) }
+            if let bytes { return try Answer(serializedBytes: bytes) }
+        }
+        throw EtcdLoad.silence
+    }
+}
+
+final class EtcdConnections: EtcdChannel {
+    private static let bufferBytes: Int = 256 << 10
+    /// etcd sends a watcher that lags up to 1000 revisions in one message.
+    private static let answerBytesMax: Int = 256 << 20
+
+    private let addresses: [SocketAddress]
+    private let connections: ConnectionSet
+    private var sessions: [GRPCSession]
+    /// For each connection, the open calls by stream.
+    private var calls: [[Int: (tag: Int, isUnary: Bool)]]
+    /// For each connection, the bytes that wait for room in its socket.
+    private var unsent: [[UInt8]]
+
+    /// Spreads `count` connections evenly over the endpoints, and signs in.
+    init(_ endpoints: [SocketAddress], count: Int) throws {
+        addresses = (0..<count).map { endpoints[$0 % endpoints.count] }
+        connections = ConnectionSet(
+            addresses.map { _ in
+                RESPConnection(requestBytesMax: Self.bufferBytes, incomingBytes: Self.bufferBytes, speaksGRPC: true)
+            }, host: SystemHost())
+        sessions = addresses.map { _ in GRPCSession(answerBytesMax: Self.answerBytesMax) }
+        calls = Array(repeating: [:], count: count)
+        unsent = Array(repeating: [], count: count)
+        for (slot, address) in addresses.enumerated() {
+            guard ClusterAccess.current.mayConnect(to: address) else {
+                throw LoadGenError.usage("credentials go to \(address) only with TLS; give --ca-file or --tls")
+            }
+            guard connections.connect(slot, to: address) else { throw broken(slot) }
+        }
+        guard let token: String = try token() else { return }
+        for slot in sessions.indices { sessions[slot].sendWithEachCall("token", token) }
+    }
+
+    private func token() throws -> String? {
+        switch ClusterAccess.current.credentials {
+        case nil: return nil
+        case .token(let token): return token
+        case .password(let user, let password):
+            var request: Etcdserverpb_AuthenticateRequest = Etcdserverpb_AuthenticateRequest()
+            (request.name, request.password) = (user, password)
+            let answer: Etcdserverpb_AuthenticateResponse = try ask("/etcdserverpb.Auth/Authenticate", request)
+            return answer.token
+        }
+    }
+
+    func now() -> UInt64 { MonotonicClock.now() }
+
+    func call(_ path: String, _ message: [UInt8], on connection: Int, tag: Int) throws {
+        let stream: Int = try sessions[connection].open(path, isUnary: true)
+        sessions[connection].send(message, on: stream)
+        calls[connection][stream] = (tag, true)
+    }
+
+    func stream(_ path: String, _ messages: [[UInt8]], on connection: Int, tag: Int) throws {
+        let stream: Int = try sessions[connection].open(path, isUnary: false)
+        for message in messages { sessions[connection].send(message, on: stream) }
+        calls[connection][stream] = (tag, false)
+    }
+
+    func exchange(until deadline: UInt64, _ handle: (Int, GRPCSession.Answer) throws -> Void) throws {
+        for slot in addresses.indices where connections[slot].state == .open { try send(slot) }
+        guard connections.wait(until: deadline) else { return }
+        for slot in addresses.indices where connections.isReady(slot) {
+            switch connections.handle(slot) {
+            case .nothing, .opened: break
+            case .broken: throw broken(slot)
+            case .received(let isAlive):
+                let count: Int = try sessions[slot].receive(connections[slot].received) { stream, answer in
+                    guard let call = calls[slot][stream] else { return }
+                    if call.isUnary { calls[slot][stream] = nil }
+                    try handle(call.tag, answer)
+                }
+                connections[slot].consume(bytes: count)
+                guard isAlive else { throw broken(slot) }
+            }
+        }
+    }
+
+    private func send(_ slot: Int) throws {
+        sessions[slot].drain(into: &unsent[slot])
+        // Also without new bytes: a TLS handshake may have some of its own.
+        repeat {
+            if !unsent[slot].isEmpty, !connections[slot].hasUnsentBytes {
+                let count: Int = min(unsent[slot].count, Self.bufferBytes)
+                connections[slot].compose { buffer in
+                    buffer.copyBytes(from: unsent[slot][..<count])
+                    return count
+                }
+                unsent[slot].removeFirst(count)
+            }
+            guard connections.send(slot) else { throw broken(slot) }
+        } while !unsent[slot].isEmpty && !connections[slot].hasUnsentBytes
+    }
+
+    private func broken(_ slot: Int) -> LoadGenError {
+        .cluster(
+            connections[slot].tlsRefusal
+                ?? "the connection to \(addresses[slot]) failed; it must be a running member's address for etcd's "
+                + "clients, and one with TLS needs --ca-file")
+    }
+}

@@ -1,0 +1,57 @@
+// One part of a load on etcd's API, and what it measured.
+package import LabKit
+
+package struct EtcdPhase: Sendable {
+    package enum Operation: Sendable {
+        /// A compare-and-set of the next key that does not exist yet.
+        case create
+        case put, compareAndSet
+        /// A linearizable range of one key.
+        case get
+        /// A linearizable range of the first page of a kind.
+        case page
+        /// All pages of a kind, at the revision of the first.
+        case list
+    }
+
+    package enum Length: Sendable {
+        case time(warmupSeconds: Double, windowSeconds: Double)
+        /// The window lasts until so many operations and all their events are done.
+        case operations(Int)
+    }
+
+    var operation: Operation
+    var length: Length
+    /// Nil for a closed loop. With a pace, latencies count from when an operation is due.
+    var pace: Pace?
+    /// Lists that one more client begins meanwhile, at equal intervals and one at a time.
+    var listsPerSecond: Double?
+
+    package init(_ operation: Operation, _ length: Length, pace: Pace? = nil, listsPerSecond: Double? = nil) {
+        self.operation = operation
+        self.length = length
+        self.pace = pace
+        self.listsPerSecond = listsPerSecond
+    }
+}
+
+package struct EtcdOutcome: Sendable {
+    package struct Tally: Sendable {
+        /// `ok` counts inside the window. A read that fails is an error, and each failed attempt to write is unknown.
+        package var counts: OperationCounts = OperationCounts()
+        package var latencies: LatencyHistogram = LatencyHistogram()
+
+        mutating func record(from begun: UInt64, to ended: UInt64, in window: Range<UInt64>) {
+            if latencies.record(from: begun, to: ended, in: window) { counts.ok += 1 }
+        }
+    }
+
+    /// The phase's operation.
+    package var calls: Tally = Tally()
+    /// The lists beside it.
+    package var lists: Tally = Tally()
+    /// One for each watcher of each write, timed from the write's beginning.
+    package var events: Tally = Tally()
+    package var windowSeconds: Double = 0
+    package var firstError: String?
+}
