@@ -153,6 +153,12 @@ SECTIONS: dict[str, tuple[str, str, Callable[[list[Result]], list[str]]]] = {
         "run, so it shows only large effects. Each client waits for its answer, so at the same rate ten times the "
         "connections wait ten times as long. [`Scripts/growth`](Testing.md) checks the operator's commands.", growth),
     "peers-kv": ("Keys beside other systems", "The other system is the baseline, here and below.", comparison),
+    "peers-etcd": (
+        "etcd's API beside etcd",
+        "`calls` has values of 256 bytes. In `watch`, 1,000 watchers follow the same keys: `paced` is the delay from a "
+        "write to its events at 25 writes a second, and `events` is a burst of writes. `kubernetes` updates values of "
+        "2 KiB by compare-and-set, beside paged lists and 100 watchers. [Comparing.md](Comparing.md#over-etcds-api) "
+        "explains each row.", comparison),
     "peers-log": (
         "Topics beside other systems",
         "In `append`, each of 64 clients has a connection; in `append on one connection` they share one. In `page "

@@ -22,7 +22,7 @@ struct ChildCosts: Hashable {
         }
     }
 
-    private static func field(_ name: String, _ pid: pid_t, _ file: String) -> UInt64? {
+    static func field(_ name: String, _ pid: pid_t, _ file: String) -> UInt64? {
         let text = String(
             decoding: FileManager.default.contents(atPath: "/proc/\(pid)/\(file)") ?? Data(), as: UTF8.self)
         return text.split(separator: "\n").lazy.compactMap { ProcessFacts.value(of: name, line: String($0)) }.first

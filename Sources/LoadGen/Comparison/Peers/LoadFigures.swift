@@ -30,17 +30,30 @@ struct LoadFigures: Hashable, Sendable {
 struct BusyProcessors: Hashable, Sendable {
     var servers: Double
     var generator: Double
+}
+
+extension BusyProcessors {
+    /// The processor seconds so far.
+    struct Reading {
+        let time: UInt64 = MonotonicClock.now()
+        let generator: Double = BusyProcessors.seconds(of: [getpid()])
+        let servers: Double
+
+        init(_ servers: [pid_t]) { self.servers = BusyProcessors.seconds(of: servers) }
+    }
+
+    init(from first: Reading, to last: Reading) {
+        let passed: Double = MonotonicClock.seconds(from: first.time, to: last.time)
+        self.init(
+            servers: (last.servers - first.servers) / passed, generator: (last.generator - first.generator) / passed)
+    }
 
     /// Sleeps through a load's warm-up and window, and measures the window. The generator is this process.
     static func measure(_ servers: [pid_t], warmupSeconds: Double, windowSeconds: Double) -> BusyProcessors {
         wait(seconds: warmupSeconds)
-        let before: (servers: Double, own: Double) = (seconds(of: servers), seconds(of: [getpid()]))
-        let start: UInt64 = MonotonicClock.now()
+        let before: Reading = Reading(servers)
         wait(seconds: windowSeconds)
-        let passed: Double = MonotonicClock.seconds(from: start, to: MonotonicClock.now())
-        return BusyProcessors(
-            servers: (seconds(of: servers) - before.servers) / passed,
-            generator: (seconds(of: [getpid()]) - before.own) / passed)
+        return BusyProcessors(from: before, to: Reading(servers))
     }
 
     /// Sleeps, but not beyond an interruption.

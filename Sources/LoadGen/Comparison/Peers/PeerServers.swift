@@ -70,7 +70,9 @@ final class PeerServers {
     }
 
     /// One etcd or a cluster; it always syncs its log on a majority before it answers.
-    static func etcd(_ path: String, nodes: Int, folder: String, seed: UInt64) throws(LoadGenError) -> PeerServers {
+    static func etcd(
+        _ path: String, nodes: Int, flags: [String] = [], folder: String, seed: UInt64
+    ) throws(LoadGenError) -> PeerServers {
         let servers = try PeerServers(folder: folder, nodes: nodes, seed: seed)
         let cluster = servers.peers.enumerated().map { "n\($0 + 1)=http://\($1)" }.joined(separator: ",")
         for (index, (client, peer)) in zip(servers.clients, servers.peers).enumerated() {
@@ -82,7 +84,7 @@ final class PeerServers {
                     "--listen-client-urls", "http://\(client)", "--advertise-client-urls", "http://\(client)",
                     "--listen-peer-urls", "http://\(peer)", "--initial-advertise-peer-urls", "http://\(peer)",
                     "--initial-cluster", cluster,
-                ], name: name)
+                ] + flags, name: name)
         }
         struct Status: Decodable {
             struct Header: Decodable { var member_id: String }

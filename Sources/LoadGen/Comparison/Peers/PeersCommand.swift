@@ -15,15 +15,15 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         abstract: "Measures Strata and other systems in turn on this machine, with the same durability.",
         discussion: """
             storage: the engine against RocksDB · io: the disk backends against fio · kv: Redis and etcd · \
-            log: Redis Streams and NATS JetStream · all: these four · generator: LoadGen against redis-benchmark, \
-            wrk and h2load.
+            etcd: both over etcd's API · log: Redis Streams and NATS JetStream · all: these five · \
+            generator: LoadGen against redis-benchmark, wrk and h2load.
 
             Every pair runs in random blocks, the peer twice in each, and the ratio is Strata by the peer. \
             Docs/Comparing.md says how to read the result.
             """)
 
     enum Suite: String, ExpressibleByArgument, CaseIterable {
-        case storage, io, kv, log, all, generator
+        case storage, io, kv, etcd, log, all, generator
 
         init?(argument: String) { self.init(typed: argument) }
     }
@@ -34,7 +34,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @OptionGroup package var options: BlockOptions
 
     @Option(
-        help: "Seconds of each measurement of io, kv and log (default: 2, of log 3; with --quick 1, of io 0.5).",
+        help: "Seconds of each measurement (default: 2, of log 3; with --quick 1, of io and etcd 0.5).",
         transform: TypedOption.seconds)
     package var seconds: Double?
 
@@ -83,6 +83,9 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     /// The length of each of a key-value measurement's two windows: writes and reads.
     var keyValueSeconds: Double { seconds ?? (options.quick ? 1 : 2) }
+
+    /// The length of each window over etcd's API.
+    var etcdSeconds: Double { seconds ?? (options.quick ? 0.5 : 2) }
 
     var storageSize: StorageGroup.Size {
         StorageGroup.Size(

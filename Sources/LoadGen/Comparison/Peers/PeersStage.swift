@@ -39,7 +39,7 @@ enum PeersStage {
         result.notes = programs.flatMap { notes($0, paths[$0] ?? "") }
         for note in pairs.compactMap(\.note) where !result.notes.contains(note) { result.notes.append(note) }
         if RunEnvironment.isDebugBuild {
-            result.notes.append("The load came from a debug build of LoadGen: kv and log are not to be quoted.")
+            result.notes.append("The load came from a debug build of LoadGen: kv, etcd and log are not to be quoted.")
         }
         try ComparisonStage.measure(works, into: &result, data: URL(fileURLWithPath: command.options.folder).path)
         let limits: [String] = ServerPair.markGeneratorLimits(
@@ -66,6 +66,13 @@ enum PeersStage {
         }
         let keys = { servers(ServerPair.keyValue, seconds: command.keyValueSeconds) }
         let logs = { servers(ServerPair.log, seconds: command.size.serverSeconds) }
+        let etcd: () -> [Pair] = {
+            EtcdPair.Work.allCases.map { work in
+                let pair: EtcdPair = EtcdPair(work: work, seconds: command.etcdSeconds, isQuick: command.options.quick)
+                return Pair(
+                    program: .etcd, work: pair.work(program: paths[.etcd] ?? "", server: server), note: EtcdPair.note)
+            }
+        }
         let storage = {
             groups.map { group in
                 Pair(
@@ -92,8 +99,9 @@ enum PeersStage {
         case .storage: storage()
         case .io: disks()
         case .kv: keys()
+        case .etcd: etcd()
         case .log: logs()
-        case .all: keys() + logs() + storage() + disks()
+        case .all: keys() + etcd() + logs() + storage() + disks()
         }
     }
 

@@ -145,11 +145,12 @@ struct ServerPair: Sendable {
             let costs: [ComparisonRow] = LoadFigures.rows(rate.row).filter { $0.quantity == .cost }
                 .compactMap { cost in rows.first { $0.row == cost.name } }
             guard costs.count == 2 else { continue }
+            let hasOneThread: Bool = rate.row.hasSuffix("on one connection") || rate.row.hasPrefix(EtcdPair.title)
             func isLimit(_ figure: (ComparisonRow) -> Double) -> Bool {
                 let busy: [Double] = costs.map { figure($0) * figure(rate) / 1e6 }
                 return LoadFigures.isGeneratorLimit(
                     BusyProcessors(servers: busy[0], generator: busy[1]),
-                    threads: rate.row.hasSuffix("on one connection") ? 1 : threads, processors: processors)
+                    threads: hasOneThread ? 1 : threads, processors: processors)
             }
             let sides: [String] =
                 (isLimit(\.baseline) ? [rate.baselineSide] : []) + (isLimit(\.other) ? [rate.otherSide] : [])

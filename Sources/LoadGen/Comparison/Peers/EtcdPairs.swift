@@ -1,0 +1,160 @@
+// The pairs that drive etcd and Strata over etcd's API. Only the start of the servers differs between the sides: both
+// have three nodes, and get the same requests from the same load at their leader.
+import Base
+import Foundation
+import Glibc
+import LabCluster
+import LabKit
+import LabScenarios
+import LoadCore
+
+struct EtcdPair: Sendable {
+    enum Work: String, CaseIterable, Sendable {
+        case calls, watch, kubernetes
+    }
+
+    private typealias Row = (name: String, quantity: Quantity)
+
+    let work: Work
+    /// Of each window.
+    let seconds: Double
+    let isQuick: Bool
+
+    /// Begins the name of each pair.
+    static let title: String = "etcd API"
+    /// The values that etcd's documents advise for a large store, and that kubeadm sets. With the default of etcd 3.5,
+    /// a member keeps ten times as many entries in memory.
+    static let etcdFlags: [String] = ["--quota-backend-bytes=8589934592", "--snapshot-count=10000"]
+    static let note: String =
+        "\(title): three nodes, Strata with --history on, etcd with \(etcdFlags.joined(separator: " ")). Both get the "
+        + "same requests at their leader, from 64 clients on 4 connections, and every answer and event is checked. "
+        + "Memory is the sum of the members, after the same number of writes."
+
+    private static let calls: KeyValuePairs<String, EtcdPhase.Operation> = [
+        "put": .put, "transaction": .compareAndSet, "range of one key": .get, "range of 100 keys": .page,
+    ]
+    private static let watchers: Int = 1000
+    /// The pace at which both sides deliver all events with time to spare.
+    private static let pacedWritesPerSecond: Double = 25
+    private static let memoryRows: [Row] = [("resident memory", .memory), ("memory without file pages", .memory)]
+
+    private var rows: [Row] {
+        switch work {
+        case .calls: Self.memoryRows + Self.calls.flatMap { LoadFigures.rows($0.key) }
+        case .watch:
+            [("paced delay p50", .latency), ("paced delay p99", .latency), ("paced server CPU", .cost)]
+                + LoadFigures.rows("events") + Self.memoryRows
+        case .kubernetes:
+            Self.memoryRows + LoadFigures.rows("update") + [("list, mean", .latency), ("event delay p99", .latency)]
+        }
+    }
+
+    /// - Parameters:
+    ///   - program: the path of etcd.
+    ///   - server: the path of Strata's server.
+    func work(program: String, server: String) -> ComparedWork {
+        let name: String = "\(Self.title) \(work.rawValue)"
+        let rows: [Row] = rows.map { ("\(name): \($0.name)", $0.quantity) }
+        return ComparedWork(name: name, sides: ["etcd", "Strata"], rows: rows) {
+            (side: Int, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] in
+            let figures: [Double] =
+                side == 0
+                ? try measureEtcd(program, folder: folder, seed: seed)
+                : try measureStrata(server, folder: folder, seed: seed)
+            try PeersStage.check(figures, rows)
+            return figures
+        }
+    }
+
+    private func measureEtcd(_ program: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
+        let servers: PeerServers = try .etcd(program, nodes: 3, flags: Self.etcdFlags, folder: folder, seed: seed)
+        defer { servers.close() }
+        return try measure(servers.target, seed: seed)
+    }
+
+    private func measureStrata(_ server: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
+        let cluster: EmbeddedCluster = try EmbeddedCluster(
+            EmbeddedCluster.Options(folder: folder + "/strata", seed: seed, serverArguments: ["--history", "on"]),
+            serverExecutable: server)
+        defer { cluster.close(keepLogs: false) }
+        try cluster.startAll()
+        let leader: SocketAddress = cluster.nodes[try cluster.waitForLeader()].grpc
+        return try measure(PeerLoad.Servers(address: leader, processes: cluster.processes.map(\.pid)), seed: seed)
+    }
+
+    /// - Returns: a figure for each of `rows`.
+    private func measure(_ servers: PeerLoad.Servers, seed: UInt64) throws(LoadGenError) -> [Double] {
+        let load: EtcdLoad = try EtcdLoad(shape(seed: seed), endpoints: [servers.address])
+        try load.createKeys()
+        try load.watch()
+        let (processes, warmup): ([pid_t], Double) = (servers.processes, min(0.5, seconds / 4))
+        switch work {
+        case .calls:
+            var figures: [Double] = Self.memory(of: processes)
+            for (_, operation) in Self.calls {
+                let phase: EtcdPhase = EtcdPhase(operation, .time(warmupSeconds: warmup, windowSeconds: seconds))
+                figures += try Trial(load, phase, processes).figures(of: \.calls).values
+            }
+            return figures
+        case .watch:
+            let pace: Pace = Pace(arrivals: .uniform, perSecond: Self.pacedWritesPerSecond)
+            let paced: Trial = try Trial(
+                load, EtcdPhase(.put, .time(warmupSeconds: warmup, windowSeconds: seconds), pace: pace), processes)
+            let steady: LoadFigures = paced.figures(of: \.events)
+            let burst: Trial = try Trial(load, EtcdPhase(.put, .operations(isQuick ? 300 : 1000)), processes)
+            let median: Double = Double(paced.outcome.events.latencies.value(at: 0.5)) / 1e6
+            return [median, steady.p99Milliseconds, steady.busy.servers / steady.rate * 1e6]
+                + burst.figures(of: \.events).values + Self.memory(of: processes)
+        case .kubernetes:
+            let memory: [Double] = Self.memory(of: processes)
+            let phase: EtcdPhase = KubernetesPlan(isQuick: isQuick)
+                .phase(warmupSeconds: warmup, windowSeconds: seconds, seed: seed)
+            let trial: Trial = try Trial(load, phase, processes)
+            return memory + trial.figures(of: \.calls).values
+                + [trial.outcome.lists.latencies.mean / 1e6, trial.figures(of: \.events).p99Milliseconds]
+        }
+    }
+
+    private func shape(seed: UInt64) -> EtcdShape {
+        let bytes: Int = work == .kubernetes ? KubernetesPlan.valueBytes : PeerLoad.valueBytes
+        let codec: KeyValueCodec = KeyValueCodec(seed: seed, valueBytes: bytes)
+        switch work {
+        case .calls: return EtcdShape(keys: isQuick ? 10_000 : 50_000, clients: PeerLoad.clients, codec: codec)
+        case .kubernetes: return KubernetesPlan(isQuick: isQuick).shape(clients: PeerLoad.clients, codec: codec)
+        case .watch:
+            var shape: EtcdShape = EtcdShape(keys: 100, clients: PeerLoad.clients, codec: codec)
+            (shape.kinds, shape.watchers) = (1, Self.watchers)
+            return shape
+        }
+    }
+
+    /// The figures of `memoryRows`, in MiB.
+    private static func memory(of processes: [pid_t]) -> [Double] {
+        ["VmRSS", "RssAnon"].map { (name: String) -> Double in
+            processes.reduce(0) { $0 + Double(ChildCosts.field(name, $1, "status") ?? 0) / 1024 }
+        }
+    }
+
+    /// One phase in which nothing failed and nothing was wrong, and the processor time of its window.
+    private struct Trial {
+        let outcome: EtcdOutcome
+        private let busy: BusyProcessors
+
+        init(_ load: EtcdLoad, _ phase: EtcdPhase, _ servers: [pid_t]) throws(LoadGenError) {
+            var edges: [BusyProcessors.Reading] = []
+            outcome = try load.run(phase) { edges.append(BusyProcessors.Reading(servers)) }
+            if let wrong: String = load.wrongAnswers.first ?? load.wrongEvents.first {
+                throw .failed("wrong data: \(wrong)")
+            }
+            if let error: String = outcome.firstError { throw .failed(error) }
+            busy = BusyProcessors(from: edges[0], to: edges[1])
+        }
+
+        func figures(of part: KeyPath<EtcdOutcome, EtcdOutcome.Tally>) -> LoadFigures {
+            let tally: EtcdOutcome.Tally = outcome[keyPath: part]
+            return LoadFigures(
+                rate: Double(tally.counts.ok) / outcome.windowSeconds,
+                p99Milliseconds: Double(tally.latencies.value(at: 0.99)) / 1e6, busy: busy)
+        }
+    }
+}
