@@ -154,6 +154,9 @@ let package = Package(
             name: "CZstd", path: "Sources/Engine/CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(
             name: "CZlib", path: "Sources/Engine/CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+        .systemLibrary(
+            name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
+            providers: [.apt(["libnghttp2-dev"])]),
         .target(name: "CEngine", path: "Sources/Engine/CEngine", cSettings: [.define("_GNU_SOURCE")]),
 
         .target(name: "BuildInfo", cSettings: [.define("STRATA_COMMIT", to: "\"\(commit)\"")]),
@@ -246,12 +249,18 @@ let package = Package(
             ]
                 + nio),
         part(
+            "EtcdFrontEnd", in: "Server/Etcd",
+            [
+                "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataProtocol",
+                http1, hummingbird, logging, tracing,
+            ] + grpc + nio),
+        part(
             "GRPCFrontEnd", in: "Server/GRPC",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FrontEndKit", "GroupService",
-                "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient", "StrataNode", "StrataProtocol",
-                "UserInput", lifecycle, logging,
-            ] + grpc + nio + http2),
+                "AccessControl", "Base", "Broker", "CNghttp2", "Cluster", "ConsumerGroups", "EtcdFrontEnd",
+                "FrontEndKit", "GroupService", "KeyValue", "Raft", "Records", "ServerConfig", "StrataClient",
+                "StrataNode", "StrataProtocol", "UserInput", lifecycle, logging,
+            ] + grpc + nio),
         part(
             "KafkaFrontEnd", in: "Server/Kafka",
             [
@@ -261,8 +270,8 @@ let package = Package(
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
-                "AccessControl", "Base", "Cluster", "FrontEndKit", "KeyValue", "Raft", "ServerConfig", "StrataNode",
-                "UserInput", http1, hummingbird, lifecycle, logging,
+                "AccessControl", "Base", "Cluster", "EtcdFrontEnd", "FrontEndKit", "KeyValue", "Raft", "ServerConfig",
+                "StrataNode", "UserInput", http1, hummingbird, lifecycle, logging,
             ] + nio),
         part(
             "WebConsole", in: "Server/Console",
@@ -281,10 +290,10 @@ let package = Package(
         part(
             "ServerProgram", in: "Server/Program",
             [
-                "Cluster", "CommandOptions", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd",
-                "IOBackend", "KafkaFrontEnd", "PeerNetworking", "RESPFrontEnd", "ServerCommands", "ServerConfig",
-                "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments, configuration, lifecycle, logging,
-                signals,
+                "Cluster", "CommandOptions", "EtcdFrontEnd", "FaultyIO", "FileIO", "FrontEndKit", "GRPCFrontEnd",
+                "HTTPFrontEnd", "IOBackend", "KafkaFrontEnd", "PeerNetworking", "RESPFrontEnd", "ServerCommands",
+                "ServerConfig", "ServerRuntime", "StrataNode", "UserInput", "WebConsole", arguments, configuration,
+                lifecycle, logging, signals,
             ] + nio),
         .executableTarget(
             name: "Server", dependencies: ["ServerProgram"], path: "Sources/Server/Main", swiftSettings: settings),
@@ -331,6 +340,9 @@ let package = Package(
             name: "EventStream", dependencies: ["StrataClient"], path: "Examples/EventStream", swiftSettings: settings),
         .executableTarget(
             name: "KeyValueStore", dependencies: ["StrataClient"], path: "Examples/KeyValueStore",
+            swiftSettings: settings),
+        .executableTarget(
+            name: "LockAndWatch", dependencies: ["StrataClient"], path: "Examples/LockAndWatch",
             swiftSettings: settings),
         .executableTarget(
             name: "EmbeddedEngine", dependencies: ["FileIO", "PosixIO", "SegmentedLog", "Storage"],
@@ -416,7 +428,7 @@ let package = Package(
                 "KeyValue", "PeerNetworking", "PosixIO", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
                 "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO", "Storage",
                 "SteppedNodes", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput",
-                "WebConsole",
+                "EtcdFrontEnd", "WebConsole",
                 arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
@@ -441,7 +453,7 @@ let package = Package(
             "ClusterProcessTests",
             [
                 "Server", "LoadGen", "FileIO", "LabCluster", "LabKit", "LoadCore", "PosixIO", "SegmentedLog",
-                "StrataClient", "TestSupport",
+                "StrataClient", "TestSupport", "LockAndWatch",
             ]),
         tests("TimeBoundTests", ["Base", "LabCluster", "LabKit", "LoadCore", "StrataClient", "TestSupport"]),
         tests("LongTests", ["Server", "LoadGen", "StrataClient", "TestSupport"]),
@@ -471,11 +483,11 @@ if Context.environment["FUZZER"] != nil {
         .executableTarget(
             name: "ParserFuzz",
             dependencies: [
-                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "FileIO", "FrontEndKit", "GRPCFrontEnd",
-                "HTTPFrontEnd", "KafkaProtocol", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd", "Raft",
-                "Records", "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode", "StrataProtocol",
-                "TestSupport", embeddedNIO, logging,
-            ] + grpc + nio + http2, path: "Tests/Fuzz", swiftSettings: settings))
+                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "EtcdFrontEnd", "FileIO", "FrontEndKit",
+                "GRPCFrontEnd", "HTTPFrontEnd", "KafkaProtocol", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd",
+                "Raft", "Records", "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode",
+                "StrataProtocol", "TestSupport", embeddedNIO, logging,
+            ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
 }
 
 // SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, as in "A,B".

@@ -1,6 +1,7 @@
 // Assembles the services of one node in start order. Later services may use earlier ones. They stop in reverse:
 // leadership is handed over first, then the listeners close, then the node stops.
 import Cluster
+import EtcdFrontEnd
 import FileIO
 import FrontEndKit
 import GRPCFrontEnd
@@ -37,6 +38,9 @@ struct NodeStack {
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
         let layer = RequestLayer { gate.keyValue }
+        let etcd: EtcdService = EtcdService(
+            node: EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory), layer: layer,
+            authenticator: authenticator, metrics: metrics.requests)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.
@@ -62,11 +66,11 @@ struct NodeStack {
                 configuration: configuration, folder: folder, starts: starts, directory: directory, runtime: runtime,
                 transport: transport, gate: gate, fileSystem: fileSystem, runtimeOptions: runtimeOptions, fatal: fatal,
                 logger: logger),
-            try Self.grpc(configuration, gate, layer, runtime.inbox, metrics.requests, authenticator, logger),
+            try Self.grpc(configuration, gate, layer, etcd, runtime.inbox, metrics.requests, authenticator, logger),
         ]
         if let audit = authenticator.audit { services.insert(audit, at: 0) }
         services += listeners
-        services += Self.http(configuration, gate, layer, runtime.inbox, metrics, authenticator, logger)
+        services += Self.http(configuration, gate, layer, etcd, runtime.inbox, metrics, authenticator, logger)
         if let resp = configuration.resp {
             services.append(
                 RESPListener(
@@ -89,8 +93,8 @@ struct NodeStack {
 
     /// The HTTP listener and the services behind its routes; nothing if the node has no such listener.
     private static func http(
-        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ inbox: HostInbox,
-        _ metrics: NodeMetrics, _ authenticator: Authenticator, _ logger: Logger
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ etcd: EtcdService,
+        _ inbox: HostInbox, _ metrics: NodeMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) -> [any Service] {
         guard let address = configuration.http else { return [] }
         let console = Console(configuration, gate: gate, requests: metrics.requests)
@@ -103,7 +107,7 @@ struct NodeStack {
             group: MultiThreadedEventLoopGroup.singleton, diagnostics: inbox.diagnostics, logger: logger,
             authenticator: authenticator, routes: [console.addRoutes, users.add], requests: metrics.requests,
             addresses: configuration.toldAddresses, connections: authenticator.connections,
-            exposure: configuration.exposure,
+            exposure: configuration.exposure, etcd: etcd,
             metrics: {
                 metrics.exposition(gate: gate, host: inbox.counters, diagnostics: inbox.diagnostics)
                     + authenticator.exposition()
@@ -116,12 +120,16 @@ struct NodeStack {
 
     /// The listener of clients' and peers' calls.
     private static func grpc(
-        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ inbox: HostInbox,
-        _ requests: RequestMetrics, _ authenticator: Authenticator, _ logger: Logger
+        _ configuration: ServerConfiguration, _ gate: ServiceGate, _ layer: RequestLayer, _ etcd: EtcdService,
+        _ inbox: HostInbox, _ requests: RequestMetrics, _ authenticator: Authenticator, _ logger: Logger
     ) throws -> GRPCListener {
         let connections = authenticator.connections
         let operations = GRPCOperations(requests)
         let descriptors = try DescriptorIndex()
+        var others: [any SharedPortProtocol] = [SharedPortHTTP(etcd: etcd, logger: logger)]
+        if let server: KafkaServer = kafka(configuration.kafka, gate, inbox, requests, authenticator, logger) {
+            others.append(server)
+        }
         return GRPCListener(
             address: configuration.address,
             services: [
@@ -138,7 +146,7 @@ struct NodeStack {
             layer: layer, operations: operations, connections: requests.grpc, diagnostics: inbox.diagnostics,
             logger: logger,
             access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { gate.topicName($0) }),
-            other: kafka(configuration.kafka, gate, inbox, requests, authenticator, logger))
+            etcd: etcd, others: others)
     }
 
     /// Kafka's protocol, which shares the gRPC listener; nil if it is turned off.

@@ -250,7 +250,8 @@ const nodeView = () => [
     facts(Object.entries(state.live.options).map(([name, value]) => [name === 'backend' ? 'I/O' : name, value]))),
   table('Slow operations', `The latest requests that took ${state.live.slowMilliseconds} ms or more`,
     ['Time', 'Operation', 'Front end', 'Outcome', '#Duration'], state.live.slow.map(slow =>
-      [clock(slow.time), slow.api, FRONT_ENDS[slow.frontEnd], slow.outcome, duration(slow.milliseconds)]),
+      [clock(slow.time), slow.api, FRONT_ENDS[slow.frontEnd] ?? slow.frontEnd, slow.outcome,
+        duration(slow.milliseconds)]),
     'No request was slow.'),
   table('Benchmark reports', '', ['Report'],
     state.lists.node?.reports.map(name => [button(name, 'report', name, 'link')]),

@@ -16,7 +16,7 @@ package struct AccessRefusal: Error, Hashable, Sendable {
         self.sentence = sentence
     }
 
-    static let noCredentials = AccessRefusal(
+    package static let noCredentials = AccessRefusal(
         .unauthenticated, "authentication is required; give a user and a password, a token, or a client certificate")
     static let wrongCredentials = AccessRefusal(
         .unauthenticated, "the credentials are wrong or no longer valid; check them, or ask an administrator")

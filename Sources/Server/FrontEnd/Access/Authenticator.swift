@@ -95,7 +95,7 @@ package final class Authenticator: Sendable {
         var given: String?
         // Only the name of a user who exists is recorded: any other may be a password in the wrong field.
         var known: String?
-        switch credentials {
+        switch opening(credentials, with: table) {
         case .password(let name, let password):
             let user = table.user(named: name)
             let verdict = await passwords.check(password, of: name, stored: user?.password, from: origin.host)

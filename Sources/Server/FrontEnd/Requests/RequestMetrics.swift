@@ -9,7 +9,10 @@ package import Telemetry
 
 /// A protocol that clients speak.
 package enum FrontEnd: String, CaseIterable, Sendable {
-    case grpc, http, resp, kafka
+    case grpc, http, resp, kafka, etcd
+
+    /// The front end whose totals include this one's requests: etcd's API has no connections of its own.
+    fileprivate var carrier: FrontEnd { self == .etcd ? .grpc : self }
 }
 
 /// How a request ended.
@@ -245,7 +248,7 @@ package final class RequestMetrics: Sendable {
         return [(FrontEnd.grpc, grpc), (.http, http), (.resp, resp), (.kafka, kafka)].map { frontEnd, sockets in
             var counts = [UInt64](repeating: 0, count: Histogram.bounds.count + 1)
             var unserved: UInt64 = 0
-            for operation in all where operation.frontEnd == frontEnd && !operation.isMonitoring {
+            for operation in all where operation.frontEnd.carrier == frontEnd && !operation.isMonitoring {
                 for (bucket, count) in operation.times.cumulative.enumerated() { counts[bucket] += count }
                 unserved += operation.unserved
             }

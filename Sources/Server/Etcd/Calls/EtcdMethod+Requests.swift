@@ -1,0 +1,99 @@
+// Translates the requests of the services KV and Lease into operations of the request layer.
+import FrontEndKit
+import GRPCCore
+import KeyValue
+
+extension EtcdMethod {
+    /// Whether the answers have versions and creation revisions, which are only right with history.
+    var needsHistory: Bool {
+        switch self {
+        case .range, .put, .deleteRange, .txn, .compact, .watch: true
+        default: false
+        }
+    }
+
+    /// Decodes and checks a request; nil for a method that the node answers without its store.
+    /// - Parameter session: the header `strata-session`.
+    func operation(for message: [UInt8], session: String? = nil) throws(RPCError) -> KeyOperation? {
+        var sequence: WriteSequence?
+        if let session { sequence = try Self.sequence(session) }
+        guard let operation = try operation(WireReader(message), sequence) else { return nil }
+        guard message.count > EtcdLimits.writeBytesMax else { return operation }
+        if case .keyspace(let request, _, _) = operation, !request.canWrite { return operation }
+        throw EtcdError.requestTooLarge
+    }
+
+    private func operation(_ message: WireReader, _ session: WriteSequence?) throws(RPCError) -> KeyOperation? {
+        let request: KeyspaceRequest
+        var isSerializable: Bool = false
+        switch self {
+        case .range:
+            var range: RangeMessage = try RangeMessage(message)
+            // An answer that holds all keys of its range needs no second walk to count them.
+            range.query.countsAll = !range.query.returnsAllKeys
+            (request, isSerializable) = (.only(.range(range.query)), range.isSerializable)
+        case .put:
+            let put: KeyPut = try KeyPut(message)
+            // Plain puts share one write batch, and their answer is a number.
+            if session == nil, put.lease == 0, !put.returnsPrevious, let value = put.value {
+                return .write(.put(key: put.key, value: value), session: nil)
+            }
+            request = .only(.put(put))
+        case .deleteRange: request = .only(try TransactionStep(deleting: message))
+        case .txn:
+            let read: (transaction: KeyTransaction, isSerializable: Bool) = try TxnReader.read(message)
+            (request, isSerializable) = (.transaction(read.transaction), read.isSerializable)
+        case .compact:
+            let revision: Int64 = try Self.numbers(in: message).first
+            guard revision >= 0 else { throw EtcdError.compacted }
+            request = .compact(revision: UInt64(revision))
+        case .leaseGrant:
+            let (seconds, id): (Int64, Int64) = try Self.numbers(in: message)
+            guard seconds <= KeyspaceLimits.leaseSecondsMax else { throw EtcdError.leaseTooLong }
+            request = .grantLease(id: id, seconds: max(seconds, EtcdLimits.leaseSecondsMin))
+        case .leaseRevoke: request = .revokeLease(id: try Self.numbers(in: message).first)
+        case .leaseKeepAlive: request = .renewLease(id: try Self.numbers(in: message).first)
+        case .leaseTimeToLive:
+            let (id, withKeys): (Int64, Int64) = try Self.numbers(in: message)
+            request = .describeLease(id: id, withKeys: withKeys != 0)
+        case .leaseLeases: request = .listLeases
+        case .watch, .memberList, .alarm, .status, .authenticate: return nil
+        }
+        return .keyspace(request, session: session, consistency: isSerializable ? .stale : .linearizable)
+    }
+
+    /// Fields 1 and 2 of a message in which both are numbers.
+    static func numbers(in message: WireReader) throws(RPCError) -> (first: Int64, second: Int64) {
+        var fields: WireReader = message
+        var numbers: (first: Int64, second: Int64) = (0, 0)
+        while let field: UInt64 = try fields.nextField() {
+            switch field {
+            case 1: numbers.first = try fields.integer()
+            case 2: numbers.second = try fields.integer()
+            default: try fields.skip()
+            }
+        }
+        return numbers
+    }
+
+    private static func sequence(_ header: String) throws(RPCError) -> WriteSequence {
+        let parts: [Substring] = header.split(separator: ",", maxSplits: 2, omittingEmptySubsequences: false)
+        let numbers: [UInt64] = parts.compactMap { UInt64($0) }
+        guard numbers.count == 3 else { throw EtcdError.malformedSession }
+        return WriteSequence(client: numbers[0], sequence: numbers[1], acknowledged: numbers[2])
+    }
+}
+
+extension KeyspaceRequest {
+    /// A transaction of one step.
+    static func only(_ step: TransactionStep) -> KeyspaceRequest { .transaction(KeyTransaction(then: [step])) }
+}
+
+extension RangeQuery {
+    fileprivate var returnsAllKeys: Bool {
+        limit == 0 && modRevisions == 0...UInt64.max && createRevisions == 0...UInt64.max
+    }
+
+    /// Whether the store ended a page because of its own limits, and not at the query's.
+    func isCutShort(_ page: RangePage) -> Bool { page.next != nil && (limit == 0 || page.records.count < limit) }
+}

@@ -1,0 +1,95 @@
+// A LeaseKeepAlive stream. Its renewals go through the log side by side, and are answered in the order of their
+// arrival. A client that does not read its answers is not read from.
+import FrontEndKit
+import GRPCCore
+import KeyValue
+import NIOCore
+
+/// The open renewals of one stream, on its connection's event loop.
+final class LeaseRenewals: KeyClient {
+    /// What the stream needs of its connection.
+    struct Outlet {
+        let transport: any EtcdTransport
+        let header: (_ revision: UInt64) -> EtcdResponseHeader
+        /// Ends the call; nil means success.
+        let finish: (RPCError?) -> Void
+    }
+
+    private let call: EtcdCallID
+    private let caller: Caller
+    private let requests: KeyRequests
+    private let metrics: OperationMetrics
+    /// Nil once the call has ended.
+    private var outlet: Outlet?
+    /// Outlives `outlet`, because the end of the call must be flushed too.
+    private weak var transport: (any EtcdTransport)?
+    /// Oldest first. The first has the tag `answered`.
+    private var open: CircularBuffer<(lease: Int64, response: [UInt8]?)> = CircularBuffer(initialCapacity: 1)
+    private var answered: UInt64 = 0
+    private var lacksRoom: Bool = false
+    private var isInputOver: Bool = false
+
+    init(_ call: EtcdCallID, caller: Caller, requests: KeyRequests, metrics: OperationMetrics, outlet: Outlet) {
+        self.call = call
+        self.caller = caller
+        self.requests = requests
+        self.metrics = metrics
+        self.outlet = outlet
+        transport = outlet.transport
+    }
+
+    var wantsMessage: Bool { !lacksRoom && open.count < EtcdLimits.openRenewalsMax }
+
+    func receive(_ message: [UInt8]) throws(RPCError) {
+        let lease: Int64 = try EtcdMethod.numbers(in: WireReader(message)).first
+        let request: KeyRequest = KeyRequest(
+            from: self, tag: answered + UInt64(open.count), caller: caller, operation: metrics,
+            receivedBytes: message.count)
+        open.append((lease, nil))
+        requests.submit(.keyspace(.renewLease(id: lease), session: nil, consistency: .linearizable), request)
+    }
+
+    func endInput() {
+        isInputOver = true
+        sendInOrder()
+    }
+
+    /// The transport may have room again.
+    func resume() { sendInOrder() }
+
+    func close() { outlet = nil }
+
+    func room(for tag: UInt64) -> AnswerRoom { outlet == nil ? .gone : .free }
+
+    func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
+        guard let outlet else { return 0 }
+        let place: Int = Int(tag - answered)
+        do throws(RPCError) {
+            guard case .keyspace(let renewed) = answer else { throw EtcdError.status(of: answer) }
+            let response: [UInt8] = try EtcdMethod.leaseKeepAlive.response(
+                to: .renewLease(id: open[offset: place].lease), renewed.outcome, header: outlet.header(renewed.revision))
+            open[offset: place].response = response
+            sendInOrder()
+            return response.count
+        } catch {
+            // The client opens a new stream, and renews all its leases there.
+            outlet.finish(error)
+            return 0
+        }
+    }
+
+    func sendAnswers() { transport?.flush() }
+
+    private func sendInOrder() {
+        guard let outlet else { return }
+        let wanted: Bool = wantsMessage
+        while let response: [UInt8] = open.first?.response {
+            open.removeFirst()
+            answered += 1
+            outlet.transport.send(response, [], on: call)
+        }
+        if isInputOver, open.isEmpty { return outlet.finish(nil) }
+        lacksRoom = outlet.transport.room(forCall: call) == .full
+        if wantsMessage, !wanted { outlet.transport.resumeInput(of: call) }
+    }
+}

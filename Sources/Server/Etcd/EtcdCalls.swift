@@ -1,0 +1,361 @@
+// The calls of one connection. They need no task: a request is decoded, submitted to the request layer and answered on
+// the connection's event loop. etcd's clients do not send a write again, so a call that was certainly not applied is
+// held through an election, or through the start of the node, instead of failing.
+import Base
+import Cluster
+package import FrontEndKit
+import GRPCCore
+import KeyValue
+package import NIOCore
+import StrataProtocol
+import Tracing
+
+/// Serves the calls that one transport carries. All methods run on its event loop.
+package final class EtcdCalls {
+    /// For how long the node's term and leader are taken as known.
+    private static let stateNanoseconds: UInt64 = 5_000_000
+
+    private let service: EtcdService
+    private let connection: AcceptedConnection
+    private let requests: KeyRequests
+    private let loop: any EventLoop
+    /// Nil once the connection is closed.
+    private var transport: (any EtcdTransport)?
+    private var calls: [EtcdCallID: EtcdCall] = [:]
+    /// Those of `calls` that are open streams.
+    private var streams: [EtcdCallID: EtcdCall] = [:]
+    private var serial: UInt32 = 0
+    private var isDraining: Bool = false
+    private var node: EtcdNodeState
+    private var nodeAsked: UInt64 = MonotonicClock.now()
+
+    package init(
+        _ service: EtcdService, connection: AcceptedConnection, transport: any EtcdTransport, on loop: any EventLoop
+    ) {
+        self.service = service
+        self.connection = connection
+        self.transport = transport
+        self.loop = loop
+        requests = service.layer.requests(on: loop)
+        node = service.node.etcdState()
+    }
+
+    /// Begins a call. It may end inside this method.
+    package func begin(_ id: EtcdCallID, _ method: EtcdMethod, _ headers: EtcdHeaders) {
+        guard transport != nil else { return }
+        serial &+= 1
+        let call: EtcdCall = EtcdCall(id, serial: serial, method, headers)
+        calls[id] = call
+        if let tracer = service.tracer, let parent = headers.traceParent {
+            call.trace = tracer.caller(["traceparent": .string(parent)] as Metadata, GRPCTraceExtractor())
+        }
+        guard method != .authenticate else { return open(call) }
+        let field: String? = service.authenticator.isActive ? call.authorization : nil
+        guard let caller = service.authenticator.knownCaller(field, on: connection) else {
+            return identify(call, by: field)
+        }
+        call.caller = caller
+        open(call)
+    }
+
+    /// Whether the transport may deliver a message now.
+    package func wantsMessage(on id: EtcdCallID) -> Bool {
+        switch calls[id]?.stage {
+        case .opening?: false
+        case .renewing(let renewals)?: renewals.wantsMessage
+        case .watching(let watches)?: watches.wantsMessage
+        default: true
+        }
+    }
+
+    /// Takes a message. A unary call ignores all but its first.
+    package func receive(_ message: [UInt8], on id: EtcdCallID) {
+        guard let call = calls[id] else { return }
+        do throws(RPCError) {
+            switch call.stage {
+            case .reading: try perform(call, message)
+            case .renewing(let renewals): try renewals.receive(message)
+            case .watching(let watches): watches.receive(message)
+            case .opening, .answering, .submitted: break
+            }
+        } catch {
+            refuse(call, error)
+        }
+    }
+
+    /// The client sends no more, and all its messages were delivered.
+    package func endInput(of id: EtcdCallID) {
+        guard let call = calls[id] else { return }
+        call.isInputOver = true
+        switch call.stage {
+        case .reading: refuse(call, EtcdError.noMessage)
+        case .renewing(let renewals): renewals.endInput()
+        case .opening, .answering, .submitted, .watching: break
+        }
+    }
+
+    /// Forgets a call that is gone.
+    package func cancel(_ id: EtcdCallID) {
+        guard let call = calls.removeValue(forKey: id), call.method.isStream else { return }
+        streams[id] = nil
+        if case .renewing(let renewals) = call.stage { renewals.close() }
+        if case .watching(let watches) = call.stage { watches.close() }
+    }
+
+    /// Goes on with what has waited for room in the transport.
+    package func resume() {
+        requests.resume(self)
+        for call in Array(streams.values) {
+            if case .renewing(let renewals) = call.stage { renewals.resume() }
+            if case .watching(let watches) = call.stage { watches.resume() }
+        }
+    }
+
+    /// Ends the streams because the node stops. Unary calls get their answers, but are no longer held.
+    package func drain() {
+        isDraining = true
+        for call in Array(streams.values) {
+            if case .watching(let watches) = call.stage { watches.drain() } else { finish(call, EtcdError.stopped) }
+        }
+    }
+
+    /// Ends all calls without an answer, and releases the transport.
+    package func close() {
+        transport = nil
+        for id in Array(calls.keys) { cancel(id) }
+        requests.resume(self)
+    }
+}
+
+// MARK: - Opening
+
+extension EtcdCalls {
+    /// Only credentials that are new on this connection need a task.
+    private func identify(_ call: EtcdCall, by field: String?) {
+        let identified: @Sendable (Result<Caller, AccessRefusal>) -> Void = callback(for: call) { [self] result in
+            switch result {
+            case .success(let caller):
+                call.caller = caller
+                openLate(call)
+            case .failure(let refusal): refuse(call, EtcdError.status(of: refusal))
+            }
+        }
+        Task { [authenticator = service.authenticator, connection] in
+            identified(await authenticator.identify(field, on: connection))
+        }
+    }
+
+    private func open(_ call: EtcdCall) {
+        guard let transport else { return }
+        let needsHistory: Bool = call.method.needsHistory && !call.headers.acceptsNoHistory
+        // No call is refused for what the node said earlier.
+        let isInDoubt: Bool = (needsHistory && node.history != .on) || node.leader == 0
+        if isInDoubt || call.begun > nodeAsked + Self.stateNanoseconds { askNode() }
+        if call.headers.requiresLeader, node.leader == 0 { return refuse(call, EtcdError.noLeader) }
+        if needsHistory, let failure = node.historyFailure {
+            guard node.history == .starting, call.mayWait, !isDraining else { return refuse(call, failure) }
+            return later(call, in: EtcdLimits.holdPauseNanoseconds) { $0.openLate(call) }
+        }
+        guard call.method.isStream else { return call.stage = .reading }
+        guard !isDraining else { return refuse(call, EtcdError.stopped) }
+        let id: EtcdCallID = call.id
+        streams[id] = call
+        if call.method == .watch {
+            count(call, .ok)
+            call.stage = .watching(
+                service.watches.open(id, headers: call.headers, caller: call.caller, transport: transport, on: loop) {
+                    [self] in cancel(id)
+                })
+            return
+        }
+        let outlet: LeaseRenewals.Outlet = LeaseRenewals.Outlet(
+            transport: transport,
+            header: { [self] revision in
+                if MonotonicClock.now() > nodeAsked + Self.stateNanoseconds { askNode() }
+                return node.header(revision: max(revision, 1))
+            }, finish: { [self] failure in finish(call, failure) })
+        call.stage = .renewing(
+            LeaseRenewals(
+                id, caller: call.caller, requests: requests, metrics: service.operations.lease, outlet: outlet))
+    }
+
+    /// Opens a call for which the transport may hold messages.
+    private func openLate(_ call: EtcdCall) {
+        open(call)
+        if case .opening = call.stage { return }
+        if call.isInputOver { endInput(of: call.id) }
+        if isOpen(call) { transport?.resumeInput(of: call.id) }
+    }
+
+    private func askNode() { (node, nodeAsked) = (service.node.etcdState(), MonotonicClock.now()) }
+}
+
+// MARK: - Unary calls
+
+extension EtcdCalls: KeyClient {
+    private func perform(_ call: EtcdCall, _ message: [UInt8]) throws(RPCError) {
+        call.receivedBytes = message.count
+        if let operation = try call.method.operation(for: message, session: call.headers.session) {
+            return submit(operation, of: call, attemptBegun: call.begun)
+        }
+        call.stage = .answering
+        let reply: @Sendable (EtcdService.Reply) -> Void = callback(for: call) { [self] result in
+            switch result {
+            case .success(let response):
+                count(call, .ok)
+                _ = answer(call, response)
+            case .failure(let failure): refuse(call, failure)
+            }
+        }
+        guard call.method == .authenticate else {
+            return service.describe(call.method, message, for: call.caller, completion: reply)
+        }
+        Task { [service, connection] in reply(await service.signIn(message, on: connection)) }
+    }
+
+    /// A Range counts once, with its first page.
+    private func submit(_ operation: KeyOperation, of call: EtcdCall, attemptBegun begun: UInt64) {
+        call.stage = .submitted(operation)
+        var request: KeyRequest = KeyRequest(
+            from: self, tag: call.tag, caller: call.caller,
+            operation: call.gathered == nil ? service.operations.of(operation) : nil,
+            receivedBytes: call.receivedBytes, begun: begun)
+        (request.id, request.trace) = (call.headers.requestID, call.trace)
+        if let timeout = call.headers.timeout {
+            // A client may allow a long read more than the default.
+            let limit: UInt64 = call.method == .range ? EtcdLimits.rangeNanosecondsMax : request.timeout
+            request.timeout = min(timeout - min(timeout, begun - call.begun), limit)
+        }
+        requests.submit(operation, request)
+    }
+
+    package func room(for tag: UInt64) -> AnswerRoom {
+        let id: EtcdCallID = EtcdCall.id(ofTag: tag)
+        guard calls[id]?.tag == tag, let transport else { return .gone }
+        return transport.room(forCall: id)
+    }
+
+    package func accept(_ given: KeyAnswer, to tag: UInt64) -> Int {
+        guard let call = calls[EtcdCall.id(ofTag: tag)], call.tag == tag, case .submitted(let operation) = call.stage
+        else { return 0 }
+        do throws(RPCError) {
+            switch (given, operation) {
+            case (.number(let revision), _):
+                var writer: WireWriter = WireWriter(capacity: EtcdResponseHeader.bytesMax)
+                writer.write(node.header(revision: revision))
+                return answer(call, writer.bytes)
+            case (.keyspace(let result), .keyspace(let request, _, _)): return try respond(to: request, result, call)
+            case (.failed(let error, _), _) where error.mayPass: try hold(operation, of: call, after: given)
+            default: throw EtcdError.status(of: given)
+            }
+        } catch {
+            finish(call, error)
+        }
+        return 0
+    }
+
+    package func sendAnswers() { transport?.flush() }
+
+    private func respond(
+        to request: KeyspaceRequest, _ result: KeyspaceAnswer, _ call: EtcdCall
+    ) throws(RPCError) -> Int {
+        // Our own client watches from the revision after this one, so it must learn of 0.
+        let header: EtcdResponseHeader = node.header(
+            revision: call.headers.acceptsNoHistory ? result.revision : max(result.revision, 1))
+        guard call.method == .range, case .transaction(_, let results) = result.outcome,
+            case .range(let page)? = results.first, page.next != nil || call.gathered != nil,
+            case .transaction(let whole) = request, case .range(let query)? = whole.success.first,
+            query.isCutShort(page) || call.gathered != nil
+        else { return answer(call, try call.method.response(to: request, result.outcome, header: header)) }
+        guard node.history == .on else {
+            // The next page can't be read at the same revision. A client that reads in pages asks for it by itself.
+            guard query.limit > 0, !page.records.isEmpty else { throw EtcdError.historyIsOff }
+            return answer(call, try call.method.response(to: request, result.outcome, header: header))
+        }
+        let range: GatheredRange
+        if let begun = call.gathered {
+            range = begun
+        } else {
+            range = try GatheredRange(query, header: header, service: service)
+        }
+        call.gathered = range
+        try range.add(page)
+        guard let next = range.next else {
+            // The layer has counted the request, but not these bytes.
+            call.caller.count(bytes: range.response.count)
+            service.operations.range.count(received: 0, sent: range.response.count)
+            return answer(call, range.response)
+        }
+        // This node has applied the first page's revision, so no leader is asked.
+        let operation: KeyOperation = .keyspace(.only(.range(next)), session: nil, consistency: .stale)
+        later(call, in: 0) { $0.submit(operation, of: call, attemptBegun: MonotonicClock.now()) }
+        return 0
+    }
+
+    /// Submits an operation again after a pause, or throws its failure.
+    private func hold(_ operation: KeyOperation, of call: EtcdCall, after failure: KeyAnswer) throws(RPCError) {
+        askNode()
+        if call.headers.requiresLeader, node.leader == 0 { throw EtcdError.noLeader.coded(.errorNotEnoughReplicas) }
+        // A client with a session sends the request again by itself, and may find a better member.
+        guard call.mayWait, !isDraining, call.headers.session == nil else { throw EtcdError.status(of: failure) }
+        later(call, in: EtcdLimits.holdPauseNanoseconds) {
+            $0.submit(operation, of: call, attemptBegun: MonotonicClock.now())
+        }
+    }
+}
+
+// MARK: - Waiting and ending
+
+extension EtcdCalls {
+    private func isOpen(_ call: EtcdCall) -> Bool { calls[call.id] === call }
+
+    /// Runs `body` in a later turn of the loop, unless the call has ended by then.
+    private func later(_ call: EtcdCall, in nanoseconds: Int64, _ body: @escaping (EtcdCalls) -> Void) {
+        loop.assumeIsolated().scheduleTask(in: .nanoseconds(nanoseconds)) {
+            guard self.isOpen(call) else { return }
+            body(self)
+            self.transport?.flush()
+        }
+    }
+
+    /// A function for any thread, which makes `body` run on the loop, unless the call has ended by then.
+    private func callback<Value: Sendable>(
+        for call: EtcdCall, _ body: @escaping (Value) -> Void
+    ) -> @Sendable (Value) -> Void {
+        let run: (Value) -> Void = { [self] value in
+            guard isOpen(call) else { return }
+            body(value)
+            transport?.flush()
+        }
+        let bound: NIOLoopBound<(Value) -> Void> = NIOLoopBound(run, eventLoop: loop)
+        return { value in bound.eventLoop.execute { bound.value(value) } }
+    }
+
+    /// Sends a unary call's response, and returns its size.
+    private func answer(_ call: EtcdCall, _ response: [UInt8]) -> Int {
+        transport?.send(response, [], on: call.id)
+        finish(call, nil)
+        return response.count
+    }
+
+    /// Fails a call that the request layer does not count.
+    private func refuse(_ call: EtcdCall, _ failure: RPCError) {
+        let outcome: RequestOutcome = failure.code == .unavailable ? .unavailable : .rejected
+        count(call, outcome)
+        let id: String? = service.metrics(of: call.method).nameFailure(
+            outcome, why: failure.message, given: call.headers.requestID)
+        let status: RPCError = outcome == .unavailable ? failure.coded(.errorNotEnoughReplicas) : failure
+        finish(call, status.with(FailedRequests.header, id))
+    }
+
+    private func count(_ call: EtcdCall, _ outcome: RequestOutcome) {
+        let metrics: OperationMetrics = service.metrics(of: call.method)
+        metrics.record(since: call.begun, outcome)
+        metrics.recordSpan(since: call.begun, outcome, now: MonotonicClock.now())
+    }
+
+    private func finish(_ call: EtcdCall, _ failure: RPCError?) {
+        cancel(call.id)
+        transport?.finish(call.id, with: failure)
+    }
+}

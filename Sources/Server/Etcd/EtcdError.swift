@@ -1,0 +1,143 @@
+// How a failed call looks. etcd's clients compare the texts of errors (its package `rpctypes`), so those must stay
+// exactly as they are, without advice. A failure that etcd does not have keeps Strata's own sentence.
+import Cluster
+import FrontEndKit
+import GRPCCore
+import KeyValue
+import StrataProtocol
+
+/// The statuses of etcd's API.
+enum EtcdError {
+    static let emptyKey: RPCError = etcd(.invalidArgument, "key is not provided")
+    static let keyNotFound: RPCError = etcd(.invalidArgument, "key not found")
+    static let valueProvided: RPCError = etcd(.invalidArgument, "value is provided")
+    static let leaseProvided: RPCError = etcd(.invalidArgument, "lease is provided")
+    static let tooManyOperations: RPCError = etcd(.invalidArgument, "too many operations in txn request")
+    static let duplicateKey: RPCError = etcd(.invalidArgument, "duplicate key given in txn request")
+    static let invalidSortOption: RPCError = etcd(.invalidArgument, "invalid sort option")
+    static let requestTooLarge: RPCError = etcd(.invalidArgument, "request is too large")
+    static let compacted: RPCError = etcd(.outOfRange, "mvcc: required revision has been compacted")
+    static let futureRevision: RPCError = etcd(.outOfRange, "mvcc: required revision is a future revision")
+    static let noSpace: RPCError = etcd(.resourceExhausted, "mvcc: database space exceeded")
+    static let tooManyRequests: RPCError = etcd(.resourceExhausted, "too many requests")
+
+    static let leaseNotFound: RPCError = etcd(.notFound, "requested lease not found")
+    static let leaseExists: RPCError = etcd(.failedPrecondition, "lease already exists")
+    static let leaseTooLong: RPCError = etcd(.outOfRange, "too large lease TTL")
+
+    static let userEmpty: RPCError = etcd(.invalidArgument, "user name is empty")
+    static let authenticationFailed: RPCError = etcd(
+        .invalidArgument, "authentication failed, invalid user ID or password")
+    static let authenticationIsOff: RPCError = etcd(.failedPrecondition, "authentication is not enabled")
+    static let invalidToken: RPCError = etcd(.unauthenticated, "invalid auth token")
+    static let permissionDenied: RPCError = etcd(.permissionDenied, "permission denied")
+
+    static let noLeader: RPCError = etcd(.unavailable, "no leader")
+    static let stopped: RPCError = etcd(.unavailable, "server stopped")
+    static let timedOut: RPCError = etcd(.unavailable, "request timed out")
+
+    static let malformed: RPCError = RPCError(
+        code: .internalError, message: "grpc: error unmarshalling request: the message is malformed")
+    static let historyIsOff: RPCError = RPCError(
+        code: .failedPrecondition,
+        message: "etcd's API needs the history of keys, which is off; start the nodes with --history on")
+    static let historyIsStarting: RPCError = RPCError(
+        code: .unavailable, message: "the cluster has not turned the history of keys on yet; try again in a moment")
+
+    static let noMessage: RPCError = RPCError(code: .internalError, message: "this method takes exactly one message")
+    static let malformedSession: RPCError = RPCError(
+        code: .invalidArgument, message: "strata-session must be three numbers: CLIENT,SEQUENCE,ACKNOWLEDGED")
+    static let unknownComparison: RPCError = RPCError(
+        code: .invalidArgument, message: "a comparison has a result or a target that etcd 3.5 does not know")
+    static let alarmsAreAutomatic: RPCError = RPCError(
+        code: .unimplemented, message: "alarms can only be listed; NOSPACE ends by itself when the disk has room")
+    static let answerTooLarge: RPCError = RPCError(
+        code: .resourceExhausted,
+        message: "the answer would have more than \(EtcdLimits.answerBytesMax) bytes; read it in pages, with a limit")
+    static let rangeTooLarge: RPCError = RPCError(
+        code: .resourceExhausted,
+        message: "a range in a transaction, or in another order than that of keys, can have at most "
+            + "\(KeyspaceLimits.pageBytesMax) bytes; give a smaller limit, or read it by itself in the order of keys")
+
+    private static func etcd(_ code: RPCError.Code, _ text: String) -> RPCError {
+        RPCError(code: code, message: "etcdserver: " + text)
+    }
+
+    static func status(of refusal: KeyspaceRefusal) -> RPCError {
+        switch refusal {
+        case .compacted: compacted
+        case .futureRevision: futureRevision
+        case .historyIsOff: historyIsOff
+        case .needsOrder: RPCError(code: .failedPrecondition, message: refusal.description)
+        case .leaseNotFound: leaseNotFound
+        case .leaseExists: leaseExists
+        case .leaseNotPermitted: permissionDenied
+        case .keyNotFound: keyNotFound
+        case .invalid(let reason): RPCError(code: .invalidArgument, message: reason)
+        case .tooLarge(let reason), .exhausted(let reason): RPCError(code: .resourceExhausted, message: reason)
+        }
+    }
+
+    /// etcd's clients sign in again after ``invalidToken`` and ``userEmpty``.
+    static func status(of refusal: AccessRefusal) -> RPCError {
+        switch refusal.reason {
+        case .unauthenticated: refusal == .noCredentials ? userEmpty : invalidToken
+        case .denied: permissionDenied
+        case .limited: tooManyRequests.coded(.errorNotEnoughReplicas)
+        case .unavailable: RPCError(code: .unavailable, message: refusal.sentence).coded(.errorNotEnoughReplicas)
+        }
+    }
+
+    /// As in `strata.v1`, the trailer `strata-error` says whether a write may have been applied.
+    static func status(of error: RequestError) -> RPCError {
+        switch error {
+        case .notLeader: noLeader.coded(.errorNotEnoughReplicas)
+        case .unavailable where error.isForLackOfRoom: noSpace.coded(.errorNotEnoughReplicas)
+        case .unavailable: RPCError(code: .unavailable, message: "\(error)").coded(.errorNotEnoughReplicas)
+        case .unknown: timedOut.coded(.errorRequestTimedOut)
+        case .storage: RPCError(code: .internalError, message: "\(error)").coded(.errorStorage)
+        case .invalid(.sessionExpired, _): RPCError(code: .aborted, message: "\(error)").coded(.errorUnknownProducerID)
+        case .invalid(.sequenceForgotten, _):
+            RPCError(code: .aborted, message: "\(error)").coded(.errorDuplicateSequenceNumber)
+        case .invalid(.unsupported, _): RPCError(code: .unimplemented, message: "\(error)").coded(.errorInvalidRecord)
+        case .invalid: RPCError(code: .invalidArgument, message: "\(error)").coded(.errorInvalidRecord)
+        }
+    }
+
+    /// The status of an answer that is a failure.
+    static func status(of answer: KeyAnswer) -> RPCError {
+        switch answer {
+        case .failed(let error, let id): status(of: error).with(FailedRequests.header, id)
+        case .refused(let refusal, let id): status(of: refusal).with(FailedRequests.header, id)
+        case .number, .value, .keyspace: RPCError(code: .internalError, message: "the answer is of another kind")
+        }
+    }
+}
+
+extension RequestError {
+    /// Whether nothing was done, and the end of an election or of the node's start may cure it.
+    var mayPass: Bool {
+        switch self {
+        case .notLeader: true
+        case .unavailable(let why): !isForLackOfRoom && !why.hasSuffix("slow down")
+        case .unknown, .invalid, .storage: false
+        }
+    }
+
+    /// Only the sentence tells the reason, also between nodes.
+    fileprivate var isForLackOfRoom: Bool {
+        if case .unavailable(let why) = self { why.hasSuffix("once there is room") } else { false }
+    }
+}
+
+extension RPCError {
+    /// Adds the trailer `strata-error`.
+    func coded(_ code: Strata_V1_ErrorCode) -> RPCError { with("strata-error", "\(code.rawValue)") }
+
+    /// Adds a trailer, unless `value` is nil.
+    func with(_ name: String, _ value: String?) -> RPCError {
+        var status: RPCError = self
+        if let value { status.metadata.replaceOrAddString(value, forKey: name) }
+        return status
+    }
+}

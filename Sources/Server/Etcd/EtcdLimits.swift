@@ -1,0 +1,29 @@
+// The bounds of etcd's API on Strata. Where etcd has a setting, the bound is its default.
+
+/// Bounds of the calls; watches have their own.
+enum EtcdLimits {
+    /// A request that can write (`--max-request-bytes`).
+    static let writeBytesMax: Int = 1536 * 1024
+    /// Any message of a client.
+    static let messageBytesMax: Int = writeBytesMax + 512 * 1024
+    /// The request of `Authenticate`.
+    static let signInBytesMax: Int = 4096
+    /// The entries of each list of a transaction (`--max-txn-ops`). A nested one has what its parent leaves.
+    static let operationsMax: Int = 128
+    /// The operations and comparisons of a transaction, at all depths together.
+    static let partsMax: Int = 16_384
+    /// The keys and values of the answer to a Range.
+    static let answerBytesMax: Int = 256 * 1024 * 1024
+    /// The keys and values that a node holds for Ranges whose answers are not whole yet.
+    static let gatheredBytesMax: Int = 2 * answerBytesMax
+    /// How long one page of a Range may take, if the client's deadline allows it.
+    static let rangeNanosecondsMax: UInt64 = 300_000_000_000
+    /// Shorter leases are raised to this, as etcd does with its default timing.
+    static let leaseSecondsMin: Int64 = 2
+    /// The renewals of one stream that have no answer yet. Further ones wait in the stream's window.
+    static let openRenewalsMax: Int = 256
+    /// How long a call waits for a leader, or for history to be turned on; etcd's time-out of requests.
+    static let holdNanoseconds: UInt64 = 7_000_000_000
+    /// The pause before a call that waits is tried again.
+    static let holdPauseNanoseconds: Int64 = 50_000_000
+}

@@ -1,0 +1,44 @@
+// The methods of etcd's API that Strata serves. All others answer UNIMPLEMENTED.
+package import GRPCCore
+
+/// One method of the package `etcdserverpb`.
+package enum EtcdMethod: CaseIterable, Sendable {
+    case range, put, deleteRange, txn, compact
+    case watch
+    case leaseGrant, leaseRevoke, leaseKeepAlive, leaseTimeToLive, leaseLeases
+    case memberList, alarm, status, authenticate
+
+    package static let byPath: [String: EtcdMethod] = Dictionary(uniqueKeysWithValues: allCases.map { ($0.path, $0) })
+
+    /// The answer to a message beyond ``requestBytesMax``. Kubernetes knows it by its code and its first words.
+    package static let tooLarge: RPCError = RPCError(
+        code: .resourceExhausted, message: "grpc: received message larger than max (\(EtcdLimits.messageBytesMax))")
+
+    package var path: String {
+        switch self {
+        case .range: "/etcdserverpb.KV/Range"
+        case .put: "/etcdserverpb.KV/Put"
+        case .deleteRange: "/etcdserverpb.KV/DeleteRange"
+        case .txn: "/etcdserverpb.KV/Txn"
+        case .compact: "/etcdserverpb.KV/Compact"
+        case .watch: "/etcdserverpb.Watch/Watch"
+        case .leaseGrant: "/etcdserverpb.Lease/LeaseGrant"
+        case .leaseRevoke: "/etcdserverpb.Lease/LeaseRevoke"
+        case .leaseKeepAlive: "/etcdserverpb.Lease/LeaseKeepAlive"
+        case .leaseTimeToLive: "/etcdserverpb.Lease/LeaseTimeToLive"
+        case .leaseLeases: "/etcdserverpb.Lease/LeaseLeases"
+        case .memberList: "/etcdserverpb.Cluster/MemberList"
+        case .alarm: "/etcdserverpb.Maintenance/Alarm"
+        case .status: "/etcdserverpb.Maintenance/Status"
+        case .authenticate: "/etcdserverpb.Auth/Authenticate"
+        }
+    }
+
+    /// Whether both sides send many messages.
+    package var isStream: Bool { self == .watch || self == .leaseKeepAlive }
+
+    /// The size of the largest request. Strangers may call `Authenticate`, so its request is small.
+    package var requestBytesMax: Int {
+        self == .authenticate ? EtcdLimits.signInBytesMax : EtcdLimits.messageBytesMax
+    }
+}

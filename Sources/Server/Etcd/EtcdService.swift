@@ -1,0 +1,69 @@
+// etcd's v3 API on Strata's keys. This file has what a node's connections share; ``EtcdCalls`` serves one connection.
+// Docs/Etcd.md says what works.
+package import FrontEndKit
+import GRPCCore
+import Synchronization
+
+/// The etcd front end of one node.
+package final class EtcdService: Sendable {
+    /// The etcd whose behaviour is followed. Kubernetes serves lists from its cache only from 3.5.13 on.
+    package static let version: String = "3.5.16"
+    package static let clusterVersion: String = "3.5.0"
+
+    package let node: any EtcdNodeSource
+    package let authenticator: Authenticator
+    let layer: RequestLayer
+    let watches: EtcdWatches
+    let operations: KeyOperations
+    let tracer: TraceFile?
+    /// What the node's ``GatheredRange``s hold.
+    let gatheredBytes: Atomic<Int> = Atomic(0)
+    private let status: OperationMetrics
+    private let signIn: OperationMetrics
+
+    package init(node: any EtcdNodeSource, layer: RequestLayer, authenticator: Authenticator, metrics: RequestMetrics) {
+        self.node = node
+        self.layer = layer
+        self.authenticator = authenticator
+        operations = KeyOperations(metrics, of: .etcd)
+        status = metrics.operation("Status", of: .etcd)
+        signIn = metrics.operation("Authenticate", of: .etcd)
+        tracer = metrics.tracer
+        watches = EtcdWatches(layer: layer) {
+            let state: EtcdNodeState = node.etcdState()
+            return WatchedNode(
+                clusterID: state.clusterID, memberID: state.memberID, term: state.term, hasLeader: state.leader != 0,
+                historyFailure: state.historyFailure)
+        }
+    }
+
+    /// Where a call counts that the request layer does not see.
+    func metrics(of method: EtcdMethod) -> OperationMetrics {
+        switch method {
+        case .range: operations.range
+        case .put: operations.put
+        case .deleteRange: operations.delete
+        case .txn: operations.transaction
+        case .compact: operations.history
+        case .watch: operations.watch
+        case .leaseGrant, .leaseRevoke, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases: operations.lease
+        case .memberList, .alarm, .status: status
+        case .authenticate: signIn
+        }
+    }
+}
+
+extension EtcdNodeState {
+    /// Why calls that need history can't be served; nil if they can.
+    var historyFailure: RPCError? {
+        switch history {
+        case .on: nil
+        case .starting: EtcdError.historyIsStarting
+        case .off: EtcdError.historyIsOff
+        }
+    }
+
+    func header(revision: UInt64) -> EtcdResponseHeader {
+        EtcdResponseHeader(clusterID: clusterID, memberID: memberID, revision: revision, term: term)
+    }
+}

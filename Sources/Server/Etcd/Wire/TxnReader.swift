@@ -1,0 +1,116 @@
+// Reads a TxnRequest. Its lists are counted before their entries are built, so a transaction that is too long or too
+// deep is refused before it costs memory.
+import GRPCCore
+import KeyValue
+
+/// Reads one transaction with those nested in it.
+struct TxnReader {
+    private var partsLeft: Int = EtcdLimits.partsMax
+    private var (steps, serializableRanges): (Int, Int) = (0, 0)
+
+    /// - Returns: the transaction, and whether all its operations are ranges that accept old data.
+    static func read(_ message: WireReader) throws(RPCError) -> (transaction: KeyTransaction, isSerializable: Bool) {
+        var reader: TxnReader = TxnReader()
+        let whole: KeyTransaction = try reader.transaction(message, depth: 1, entriesMax: EtcdLimits.operationsMax)
+        try BranchWrites.check(whole.success)
+        try BranchWrites.check(whole.failure)
+        return (whole, reader.steps > 0 && reader.steps == reader.serializableRanges)
+    }
+
+    private mutating func transaction(
+        _ message: WireReader, depth: Int, entriesMax: Int
+    ) throws(RPCError) -> KeyTransaction {
+        guard depth <= KeyspaceLimits.depthMax else { throw EtcdError.tooManyOperations }
+        let entriesLeft: Int = entriesMax - (try longestList(of: message, atMost: entriesMax))
+        var fields: WireReader = message
+        var whole: KeyTransaction = KeyTransaction(then: [])
+        while let field: UInt64 = try fields.nextField() {
+            switch field {
+            case 1: whole.comparisons.append(try KeyComparison(try fields.message()))
+            case 2: whole.success.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
+            case 3: whole.failure.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
+            default: try fields.skip()
+            }
+        }
+        return whole
+    }
+
+    private mutating func longestList(of message: WireReader, atMost limit: Int) throws(RPCError) -> Int {
+        var fields: WireReader = message
+        var (comparisons, success, failure): (Int, Int, Int) = (0, 0, 0)
+        while let field: UInt64 = try fields.nextField() {
+            try fields.skip()
+            switch field {
+            case 1: comparisons += 1
+            case 2: success += 1
+            case 3: failure += 1
+            default: continue
+            }
+            partsLeft -= 1
+            guard max(comparisons, success, failure) <= limit, partsLeft >= 0 else { throw EtcdError.tooManyOperations }
+        }
+        return max(comparisons, success, failure)
+    }
+
+    /// Reads a `RequestOp`. Of several members of its `oneof`, the last counts.
+    private mutating func step(_ message: WireReader, depth: Int, entriesMax: Int) throws(RPCError) -> TransactionStep {
+        var fields: WireReader = message
+        var (kind, request): (UInt64, WireReader) = (0, message)
+        while let field: UInt64 = try fields.nextField() {
+            if field <= 4 { (kind, request) = (field, try fields.message()) } else { try fields.skip() }
+        }
+        steps += 1
+        switch kind {
+        case 1:
+            let range: RangeMessage = try RangeMessage(request)
+            if range.isSerializable { serializableRanges += 1 }
+            return .range(range.query)
+        case 2: return .put(try KeyPut(request))
+        case 3: return try TransactionStep(deleting: request)
+        case 4: return .transaction(try transaction(request, depth: depth + 1, entriesMax: entriesMax))
+        // This is etcd's answer to an operation that is empty.
+        default: throw EtcdError.keyNotFound
+        }
+    }
+}
+
+extension KeyComparison {
+    /// Reads a `Compare`. If its operand is of another kind than its target, the operand is 0 or empty.
+    fileprivate init(_ message: WireReader) throws(RPCError) {
+        var fields: WireReader = message
+        var (result, target): (Int64, Int64) = (0, 0)
+        var (key, end): ([UInt8], [UInt8]) = ([], [])
+        var operand: (target: Int64, number: Int64, value: [UInt8]) = (0, 0, [])
+        while let field: UInt64 = try fields.nextField() {
+            switch field {
+            case 1: result = try fields.integer()
+            case 2: target = try fields.integer()
+            case 3: key = try fields.bytes()
+            // The operands are in the order of the targets.
+            case 4, 5, 6, 8: operand = (Int64(field) - 4, try fields.integer(), [])
+            case 7: operand = (3, 0, try fields.bytes())
+            case 64: end = try fields.bytes()
+            default: try fields.skip()
+            }
+        }
+        guard !key.isEmpty else { throw EtcdError.emptyKey }
+        guard result >= 0, result <= 3, target >= 0, target <= 4 else { throw EtcdError.unknownComparison }
+        if operand.target != target { operand = (target, 0, []) }
+        var relation: Relation = result == 0 ? .equal : result == 1 ? .greater : result == 2 ? .less : .notEqual
+        var number: UInt64 = UInt64(max(operand.number, 0))
+        if target < 3, operand.number < 0 {
+            // Versions and revisions are above any negative number, so the comparison always holds, or never.
+            number = relation == .greater || relation == .notEqual ? UInt64.max : 0
+            relation = .less
+        }
+        let compared: Target =
+            switch target {
+            case 0: .version(number)
+            case 1: .createRevision(number)
+            case 2: .modRevision(number)
+            case 3: .value(operand.value)
+            default: .lease(operand.number)
+            }
+        self.init(KeyRange(key: key, rangeEnd: end), relation, compared)
+    }
+}

@@ -1,0 +1,50 @@
+// What etcd's API tells of a node and its cluster. The node's runtime provides it.
+package import Cluster
+
+/// What each of etcd's calls needs to know of the node.
+package struct EtcdNodeState: Hashable, Sendable {
+    /// Whether the cluster keeps the history of keys.
+    package enum History: Sendable {
+        case on, off
+        /// It may be on in a moment: the node is starting, or its setting is not in effect yet.
+        case starting
+    }
+
+    /// Both are never 0, and stay the same for the life of the cluster and of the member.
+    package var clusterID: UInt64
+    package var memberID: UInt64
+    /// Of the key-value group. `leader` is a member's ID, or 0 if none is known.
+    package var term: UInt64 = 0
+    package var leader: UInt64 = 0
+    /// The newest revision that this node has applied.
+    package var revision: UInt64 = 0
+    package var history: History = .starting
+
+    package init(clusterID: UInt64, memberID: UInt64) { (self.clusterID, self.memberID) = (clusterID, memberID) }
+}
+
+/// What `Status` and `MemberList` tell besides.
+package struct EtcdNodeStatus: Hashable, Sendable {
+    package var members: [ClusterMember]
+    /// Of the key-value group.
+    package var commitIndex: UInt64 = 0
+    package var appliedIndex: UInt64 = 0
+    /// The store's files, and what it has yet to write to them.
+    package var storeBytes: UInt64 = 0
+    /// Whether the node's disk is nearly full.
+    package var lacksRoom: Bool = false
+    /// Why the node can't serve; nil if it can.
+    package var problem: String?
+
+    package init(members: [ClusterMember]) { self.members = members }
+}
+
+/// A node, for any thread. No method blocks.
+package protocol EtcdNodeSource: Sendable {
+    func etcdState() -> EtcdNodeState
+
+    func etcdStatus() -> EtcdNodeStatus
+
+    /// Finds the IDs of the members whose disks are nearly full. `completion` runs on any thread.
+    func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void)
+}

@@ -1,0 +1,54 @@
+// Describes the node behind the gate in the terms of etcd's API. Members have their Raft IDs.
+package import Cluster
+package import FrontEndKit
+import KeyValue
+import PeerNetworking
+import Raft
+import Storage
+import StrataNode
+
+/// A running, starting or forming node.
+package struct EtcdNode: EtcdNodeSource {
+    private let gate: ServiceGate
+    private let keepsHistory: Bool?
+
+    /// - Parameter keepsHistory: the node's setting; nil if it has none.
+    package init(gate: ServiceGate, keepsHistory: Bool?) { (self.gate, self.keepsHistory) = (gate, keepsHistory) }
+
+    package func etcdState() -> EtcdNodeState {
+        let (cluster, own): (FormedCluster?, Member) = (gate.directory.cluster, gate.directory.member)
+        var state: EtcdNodeState = EtcdNodeState(
+            clusterID: Member.nodeID(for: cluster?.id ?? "").rawValue,
+            memberID: (cluster?.membership.member(named: own.name)?.member ?? own).id.rawValue)
+        guard let services = gate.current else { return state }
+        let group: GroupStatus? = services.statuses.status(of: .keyValue)
+        let keys: KeyspaceState? = services.keyValue.statistics.state
+        (state.term, state.leader) = (group?.term ?? 0, group?.leader?.rawValue ?? 0)
+        state.revision = keys?.revision ?? 0
+        if keys?.hasHistory == true {
+            state.history = .on
+        } else if !(keepsHistory ?? (services.status.status().lag != nil)) {
+            // A node without the setting knows that of its cluster once it has caught up.
+            state.history = .off
+        }
+        return state
+    }
+
+    package func etcdStatus() -> EtcdNodeStatus {
+        let node: NodeStatus = gate.status()
+        var status: EtcdNodeStatus = EtcdNodeStatus(
+            members: gate.directory.cluster?.membership.members
+                ?? gate.directory.view.members.map { ClusterMember($0) })
+        (status.commitIndex, status.problem, status.lacksRoom) = (node.commitIndex, node.problem, node.disk != .enough)
+        let services: NodeRuntime.Services? = gate.current
+        status.appliedIndex = services?.statuses.status(of: .keyValue)?.appliedIndex ?? 0
+        if let store = services?.store {
+            status.storeBytes = store.activity.fileBytes + UInt64(clamping: store.memory.tableBytes)
+        }
+        return status
+    }
+
+    package func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {
+        gate.overview { completion($0.map { $0.lackingRoom.map(\.rawValue).sorted() }) }
+    }
+}
