@@ -3,6 +3,8 @@
 - the time that a lease has left, which may differ by the time that the sequence has taken so far;
 - the order of the leases, and of the keys of a lease;
 - how a watch's events are grouped into responses, as long as no revision is split;
+- the previous record of an event at the floor, which Strata may still have;
+- which error a Put gets that names an unknown lease and also keeps the value of a missing key;
 - what depends on the gateway that etcd was built with: the field `error`, and status 400 or 412 for code 9.
 """
 import collections
@@ -64,6 +66,7 @@ class Watches:
         self.stream: WatchStream = WatchStream(client, 10 * WAIT_SECONDS)
         self._arrived: queue.SimpleQueue = queue.SimpleQueue()
         self._progress: int = 0
+        self._floor: int = 0
         self._created: int | None = None
         # The revision of each watch's last event, unless its last response was a fragment.
         self._complete: dict[int, int] = {}
@@ -71,7 +74,7 @@ class Watches:
 
     def create(self, fields: dict, floor: int) -> None:
         """A compacted watch is canceled at once, because etcd reports no progress while the stream has one."""
-        self._created = None
+        self._created, self._floor = None, floor
         self.stream.send(create_request=fields)
         self._until("a watch to be created", lambda: self._created is not None)
         if self._created != NO_WATCH and (fields.get("start_revision") or floor) < floor:
@@ -123,6 +126,8 @@ class Watches:
             if revisions[0] <= self._complete.get(watch, 0) or revision_of(response) < revisions[-1]:
                 self.reports[watch].append({"a split revision, or a header behind its events": response})
             self._complete[watch] = 0 if "fragment" in response else revisions[-1]
+            for event in response["events"][:revisions.count(self._floor)]:
+                event.pop("prev_kv", None)
             self.reports[watch] += response["events"]
         elif "created" in response or "canceled" in response:
             self._created = watch if "created" in response else self._created

@@ -140,6 +140,9 @@ class Comparison:
         if "header" in expected:
             self._revision = revision_of(expected)
             self._floor = call.fields["revision"] if call.name == "Compact" else self._floor
+        if (call.fields.get("ignore_value") and expected.get("message") == "etcdserver: requested lease not found"
+                and found.get("message") == "etcdserver: key not found"):
+            expected = sides[0].call(call.name, **{**call.fields, "lease": 0})
         return difference(expected, found, time.monotonic() - self._begin)
 
     def _wait_for(self, member: int) -> None:

@@ -1,6 +1,7 @@
 """Seeded random calls, valid and invalid. Never sent, because etcd's answer is an accident:
 - a limit with a sort target but no order, where etcd sorts only the first keys;
 - a put and a delete of one key in a transaction where etcd overlooks the duplicate, which can even crash it;
+- a negative revision in a transaction, which etcd calls compacted there and takes for the newest elsewhere;
 - unknown values of enumerations.
 """
 import random
@@ -115,9 +116,11 @@ class Sequence:
                 return {}
             if depth < 3 and self._chance(0.2):
                 return {"request_txn": self._nested(depth + 1)}
-            name, fields = self._random.choice([("put", self._put)] * 2 + [("range", self._range)] * 2
-                                               + [("delete_range", self._delete)])
-            return {f"request_{name}": fields()}
+            name, make = self._random.choice([("put", self._put)] * 2 + [("range", self._range)] * 2
+                                             + [("delete_range", self._delete)])
+            if (fields := make()).get("revision") == -1:
+                del fields["revision"]
+            return {f"request_{name}": fields}
 
         def count() -> range:
             return range(self._random.choice([0, 1, 1, 1, 2, 2] if depth else [0, 1, 1, 2, 3, 4]))
