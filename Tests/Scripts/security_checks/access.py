@@ -8,11 +8,12 @@ import re
 
 from secured_cluster import HOST, LISTENERS, PASSWORD, ROOT, WAIT_SECONDS, basic, dev_certs, fresh_source, wait
 
-from .clients import (CLOSED, DENIED, INVALID, METHODS, OK, RPC, STRANGER, UNAUTHENTICATED, Caller, Command, Curl,
-                      Redis, add_topic, channel, connect, reads, resp_line, run, until_closed, writes)
+from . import etcd_requests as etcd
+from .clients import (CLOSED, DENIED, INVALID, METHODS, OK, RPC, STRANGER, UNAUTHENTICATED, UNAVAILABLE, Caller,
+                      Command, Curl, Redis, add_topic, channel, connect, reads, resp_line, run, until_closed, writes)
 from .part import metric
 
-PUBLIC_PATHS = ("/", "/health", "/healthz", "/readyz")
+PUBLIC_PATHS = ("/", "/health", "/healthz", "/readyz", "/version")
 
 
 def defaults(part):
@@ -33,6 +34,10 @@ def defaults(part):
         for field in ("Origin: https://other.example", "Sec-Fetch-Site: cross-site", "Host: rebound.example"):
             request = Curl("GET", "/put?key=a&val=b", flags=["-H", field])
             part.expect(f"a write with {field}", request(node, Caller(is_plain=True)), DENIED)
+            for listener in ("http", "grpc"):
+                status, text = run("curl", "-q", "-sSi", "-H", field, "-d", '{"key":"YQ=="}',
+                                   f"http://{node.address(listener)}/v3/kv/put")
+                part.check(f"etcd's gateway on the {listener} port refuses {field}", "HTTP/1.1 403" in text, text)
         # RESP is the listener that gives least away, for the moment in which it is open.
         wide = ["--resp", f"0.0.0.0:{node.ports['resp']}"]
         node.flags = wide + ["--insecure-listen"]
@@ -79,7 +84,7 @@ def route_paths():
 
 
 def strangers(part):
-    with part.cluster(2) as cluster:
+    with part.cluster(2, ["--history", "on"]) as cluster:
         node, admin = cluster.nodes[0], Caller(cluster.token)
         node.must("POST", "/set", {"key": "k", "value": "classified"})
         add_topic(node, "classified")
@@ -106,10 +111,13 @@ def strangers(part):
                              "CLIENT INFO", "SESSION OPEN", "SESSION 1 SEQ 1 SET k 1", "HELLO 3 AUTH default x"]:
             tells_nothing(Redis(*line.split()), STRANGER, UNAUTHENTICATED)
         for method in METHODS:
-            tells_nothing(RPC(method), STRANGER, UNAUTHENTICATED)
+            for request in etcd.calls(method) if method in etcd.OWN_METHODS else [RPC(method)]:
+                tells_nothing(request, STRANGER, UNAUTHENTICATED)
+        for request in etcd.reads("k"):
+            tells_nothing(request, STRANGER, UNAUTHENTICATED)
         swift = [Command("topics", "list"), Command("cluster", "status")]
         forged = cluster.token[:-8] + cluster.token[-8:][::-1]
-        for request in writes("k") + swift:
+        for request in writes("k") + etcd.puts("k") + swift:
             for caller in (STRANGER, Caller(forged), Caller("strata__")):
                 tells_nothing(request, caller, UNAUTHENTICATED)
             tells_nothing(request, Caller(cluster.token, is_plain=True), CLOSED)
@@ -132,7 +140,7 @@ def strangers(part):
 
 
 def revocation(part):
-    with part.cluster(2) as cluster:
+    with part.cluster(2, ["--history", "on"]) as cluster:
         add_topic(cluster.nodes[0], "orders")
         for way in ("token", "password", "certificate", "role"):
             part.step(revoke, cluster, way)
@@ -171,7 +179,8 @@ def revoke(part, cluster, name):
         if caller.authorization:
             resp_line(resp, "AUTH", *([caller.token] if caller.token else [caller.user, caller.password]))
         kept = {"HTTP": over_http, "RESP": lambda: resp_line(resp, "SET", "k", "1").verdict,
-                "gRPC": lambda: RPC.outcome(RPC("KeyValue.Put", key=b"k").stream(opened, caller)).verdict}
+                "gRPC": lambda: RPC.outcome(RPC("KeyValue.Put", key=b"k").stream(opened, caller)).verdict,
+                "etcd": lambda: etcd.Call.outcome(etcd.puts("k")[0].stream(opened, caller)).verdict}
         for front_end, write in kept.items():
             part.eventually(f"{front_end} serves with the {name}", lambda: write() == OK)
         batches, produce = queue.Queue(), RPC("LogBroker.ProduceStream", topic="orders", records=[{"value": b"1"}])
@@ -185,11 +194,17 @@ def revoke(part, cluster, name):
         feed = events.getresponse()
         watch.request("GET", "/v1/watch/news", headers=dict(caller.metadata))
         changes = watch.getresponse()
+        etcd_watch = etcd.watches("news")[0].stream(opened, caller)
+        part.expect(f"etcd's watch with the {name}", etcd.Call.outcome(etcd_watch), OK)
         other.must(*change)
         other.must("POST", "/set", {"key": "news", "value": "classified"})
         told = changes.read().decode()
         part.check(f"a running watch ends without the {name}",
                    changes.status == 200 and "event: end" in told and "classified" not in told, told)
+        # etcd's clients resume after UNAVAILABLE, and then sign in again.
+        ended = etcd.Call.outcome(etcd_watch)
+        part.check(f"etcd's watch ends without the {name}",
+                   ended.verdict in (verdict, UNAVAILABLE) and "classified" not in ended.text, ended)
         wait("the change to arrive", lambda: over_http() == verdict)
         for front_end, write in kept.items():
             part.check(f"an open {front_end} connection loses the {name}", (found := write()) == verdict, found)

@@ -183,7 +183,8 @@ def channel(node, caller):
 class RPC(Request):
     VERDICTS = {"UNAUTHENTICATED": UNAUTHENTICATED, "PERMISSION_DENIED": DENIED, "RESOURCE_EXHAUSTED": LIMITED,
                 "UNAVAILABLE": UNAVAILABLE, "DEADLINE_EXCEEDED": UNAVAILABLE, "INVALID_ARGUMENT": INVALID,
-                "NOT_FOUND": INVALID, "FAILED_PRECONDITION": INVALID, "ALREADY_EXISTS": INVALID}
+                "NOT_FOUND": INVALID, "FAILED_PRECONDITION": INVALID, "ALREADY_EXISTS": INVALID,
+                "OUT_OF_RANGE": INVALID}
 
     def __init__(self, method, /, **fields):
         self.method, (self.path, types) = method, METHODS[method]

@@ -5,6 +5,7 @@ import json
 
 from secured_cluster import PASSWORD, basic, fresh_source
 
+from . import etcd_requests as etcd
 from .clients import CLOSED, LIMITED, OK, RPC, STRANGER, Caller, Command, connect, reads, resp_line, writes
 
 
@@ -72,13 +73,16 @@ def check_guessing(part, node):
 
 
 def audit(part):
-    with part.cluster(1, ["--log-level", "trace"]) as cluster:
+    with part.cluster(1, ["--log-level", "trace", "--history", "on"]) as cluster:
         node, admin = cluster.nodes[0], Caller(cluster.token)
         path, token = node.data / "audit.log", cluster.add_user("ada", ["read:key:a"])
         for request in writes("forbidden", "classified"):
             for caller in (Caller(token), Caller(token + "0")):
                 request(node, caller)
         reads("a")[0](node, STRANGER)
+        signed_in = etcd.token_of(etcd.sign_in("admin", PASSWORD)[0](node, STRANGER))
+        part.expect("Authenticate's token", etcd.DESCRIBES[0](node, Caller(signed_in)), OK)
+        etcd.puts("by-etcd", "classified")[0](node, Caller(token))
         RPC("LogBroker.CreateTopic", name='x"}\n{"user":"forged')(node, Caller(token))
         for words in ("topics create orders", "cluster transfer node1", f"users revoke ada {token.split('_')[1]}",
                       "users change ada --no-roles", "users remove-role ada", "users remove ada"):
@@ -93,13 +97,15 @@ def audit(part):
         for listener in ("http", "resp", "grpc"):
             wanted += [{"listener": listener, "user": "ada", "action": "write", "outcome": "denied"},
                        {"listener": listener, "action": "authenticate", "outcome": "unauthenticated"}]
+        wanted.append({"user": "ada", "action": "write", "resource": "key:by-etcd", "outcome": "denied"})
         for fields in wanted:
             part.check(f"the audit log has {fields}", any(fields.items() <= event.items() for event in events))
         part.check("each event says when and from where",
                    all(event["time"] and event["address"].startswith("127.") for event in events), events)
         part.check("a client can't forge a line", all(event["user"] != "forged" for event in events))
         part.check("other accounts can't read the audit log", path.stat().st_mode & 0o007 == 0)
-        secrets = [PASSWORD, basic("admin", PASSWORD)[6:], token[-20:], cluster.token[-20:], "classified"]
+        secrets = [PASSWORD, basic("admin", PASSWORD)[6:], token[-20:], cluster.token[-20:], signed_in[20:40],
+                   "classified"]
         files = [file for file in (node.log, *node.data.rglob("*")) if file.is_file() and file.name != "ballast"]
         leaks = [file for file in files if any(secret.encode() in file.read_bytes() for secret in secrets)]
         part.check("no log and no data file holds a password or a token", not leaks, leaks)

@@ -4,9 +4,10 @@ Where an allowed request would disturb later cases, it names something that does
 """
 from secured_cluster import PASSWORD, dev_certs
 
+from . import etcd_requests as etcd
 from . import kafka_requests as kafka
-from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, Caller, Command, Curl, Pipelined, Redis, add_topic,
-                      reads, writes)
+from .clients import (DENIED, INVALID, METHODS, OK, RPC, STRANGER, UNAUTHENTICATED, Caller, Command, Curl, Pipelined,
+                      Redis, add_topic, reads, writes)
 
 USERS = {
     "reader": ["read:key:app/*", "read:key:exact", "read:topic:orders", "read:group:billing"],
@@ -108,7 +109,16 @@ CASES = [
     ("use leases", "writer", [Curl("POST", "/v1/leases", {"ttl": 3600}), Curl("POST", "/v1/leases/7/renew"),
                               Curl("DELETE", "/v1/leases/7")]),
     ("look at leases", "reader writer", [Curl("GET", "/v1/leases"), Curl("GET", "/v1/leases/7?keys=true")]),
-    ("compact history", "", [Curl("POST", "/v1/compact", {"revision": 1})]),
+    ("read by etcd's API", "reader", etcd.reads("exact") + etcd.reads("app/", "app0")),
+    ("read other keys by etcd's API", "",
+     etcd.reads("exactly") + etcd.reads("app/", "app00") + etcd.reads("app", "app0") + etcd.reads("app/", "\0")),
+    ("write by etcd's API", "writer", etcd.writes("app/g") + etcd.deletes("app/g", "app/h")),
+    ("write other keys by etcd's API", "",
+     etcd.writes("apps") + etcd.deletes("app/x", "app00") + etcd.deletes("exact", "exactl")),
+    ("read by writing in etcd's API", "", etcd.reads_by_writing("app/g")),
+    ("use etcd's leases", "writer", etcd.USES_LEASES),
+    ("look at etcd's leases", "reader writer", etcd.LOOKS_AT_LEASES),
+    ("compact history", "", [Curl("POST", "/v1/compact", {"revision": 1}), *etcd.calls("KV.Compact", revision=1)]),
     ("delete all keys", "", [Curl("DELETE", "/v1/kv?all=true"), Redis("FLUSHDB")]),
     ("use sessions", "writer", [Curl("POST", "/session"), Redis("SESSION", "OPEN"), RPC("KeyValue.OpenSession"),
                                 RPC("KeyValue.CloseSession", client=1)]),
@@ -146,17 +156,19 @@ CASES = [
       Curl("DELETE", "/users/new"), Curl("DELETE", "/roles/new")]),
     ("copy everything", "", [RPC("Backup.CopyGroup", group="controller"), Curl("GET", "/hash")]),
     ("be signed in", " ".join(USERS), [Curl("GET", "/whoami"), Redis("PING"), RPC("Health.Check"),
-                                       kafka.DESCRIBE_CLUSTER,
+                                       kafka.DESCRIBE_CLUSTER, *etcd.DESCRIBES,
                                        RPC("ServerReflection.ServerReflectionInfo", list_services="*")]),
 ]
 
 
 def permissions(part):
     requests = [request for _, _, requests in CASES for request in requests] + TOPIC_LISTS + GROUP_LISTS
-    covered = {request.method for request in requests if isinstance(request, RPC)} | {"Health.Watch"}
+    covered = {request.method for request in requests if isinstance(request, RPC)}
+    # Signing in needs no permission; `check_etcd_sign_in` has it.
+    covered |= {"Health.Watch", "Auth.Authenticate"}
     missing = [method for method in METHODS if method not in covered and not method.startswith("Peer.")]
     part.check("the table has every gRPC method", not missing, missing)
-    with part.cluster(1) as cluster:
+    with part.cluster(1, ["--history", "on"]) as cluster:
         node = cluster.nodes[0]
         part.check("the table has every API of Kafka", not (untried := kafka.untried(node, requests)), untried)
         callers = {name: Caller(cluster.add_user(name, granted)) for name, granted in USERS.items()}
@@ -182,6 +194,7 @@ def permissions(part):
         part.step(check_lists, node, callers)
         part.step(check_leases, node, callers)
         part.step(check_ways_to_sign_in, cluster)
+        part.step(check_etcd_sign_in, cluster)
         part.notes.append(f"{len(requests)} requests, {len(callers)} users")
 
 
@@ -218,6 +231,11 @@ def check_leases(part, node, callers):
     part.check("a lease shows only the keys that the user may read", "app/held" in text and "salary" not in text, text)
     revoke = Curl("DELETE", "/v1/leases/8")
     part.expect("revoking a lease with another's key", revoke(node, callers["writer"]), DENIED)
+    describe = etcd.Call("Lease.LeaseTimeToLive", ID=8, keys=True)
+    text = describe(node, callers["reader"]).text
+    part.check(f"{describe} shows only the keys that the user may read", "app/held" in text and "salary" not in text)
+    for request in etcd.calls("Lease.LeaseRevoke", ID=8):
+        part.expect(f"{request} with another's key", request(node, callers["writer"]), DENIED)
     node.must("DELETE", "/v1/kv/salary")
     part.expect("revoking a lease with the user's keys", revoke(node, callers["writer"]), OK)
 
@@ -230,6 +248,27 @@ def check_ways_to_sign_in(part, cluster):
                         ("certificate", Caller(certificate=cluster.certificates / "ada.pem"))):
         for request in writes("app/large", "v" * 120_000) + produces("orders") + [Redis("-3", "SET", "app/a", "1")]:
             part.expect(f"{request} with a {way}", request(node, caller), OK)
-        for request in reads("app/a") + consumes("orders"):
+        for request in etcd.puts("app/large", "v" * 120_000):
+            part.expect(f"{request} with a {way}", request(node, caller), OK)
+        for request in reads("app/a") + etcd.reads("app/a") + consumes("orders"):
             part.expect(f"{request} with a {way}", request(node, caller), DENIED)
     part.expect("HELLO with AUTH", Redis("HELLO", "3", "AUTH", "ada", PASSWORD)(node, STRANGER), OK)
+
+
+def check_etcd_sign_in(part, cluster):
+    """Authenticate's token has its user's permissions, and ends with the password."""
+    node = cluster.nodes[0]
+    cluster.add_user("bob", roles=["writer"], password=PASSWORD)
+    for user, password in (("bob", "wrong"), ("missing", PASSWORD), ("nobody", "")):
+        request = etcd.sign_in(user, password)[0]
+        part.expect(f"{request} as {user} with '{password}'", request(node, STRANGER), UNAUTHENTICATED)
+    tokens = [etcd.token_of(request(node, STRANGER)) for request in etcd.sign_in("bob", PASSWORD)]
+    part.check("Authenticate gives a token in all three ways", all(tokens), tokens)
+    for token, write, read in zip(tokens, etcd.puts("app/a"), etcd.calls("KV.Range", key=b"app/a"), strict=True):
+        part.expect(f"{write} with Authenticate's token", write(node, Caller(token)), OK)
+        part.expect(f"{read} with Authenticate's token", read(node, Caller(token)), DENIED)
+    write = etcd.puts("app/a")[0]
+    renamed = Caller(tokens[0].removesuffix("bob") + "admin")
+    part.expect("Authenticate's token under another user's name", write(node, renamed), UNAUTHENTICATED)
+    node.must("PATCH", "/users/bob", {"password": "another one"})
+    part.expect("Authenticate's token after a new password", write(node, Caller(tokens[0])), UNAUTHENTICATED)
