@@ -79,7 +79,7 @@ struct HTTPCall {
             if options.tls == nil, !isLate, !(error is NIOConnectionError), await EndpointProbe.needsTLS(address) {
                 throw CommandError.needsTLS(address)
             }
-            if error is HTTPParserError {
+            if error is HTTPParserError || error is Misdirected {
                 throw CommandError.failed("what answers at \(address) is not a node's HTTP listener")
             }
             let isUnsent = error is NIOConnectionError || error as? HTTPClientError == .connectTimeout
@@ -145,9 +145,15 @@ struct HTTPCall {
         configuration.httpVersion = .http1Only
         configuration.connectionPool.retryConnectionEstablishment = false
         return try await HTTPClient.withHTTPClient(configuration: configuration) { client in
-            try await read(client.execute(request, timeout: Self.answerTimeout + lookupTime))
+            let response: HTTPClientResponse = try await client.execute(
+                request, timeout: Self.answerTimeout + lookupTime)
+            guard response.status != .misdirectedRequest else { throw Misdirected() }
+            return try await read(response)
         }
     }
+
+    /// The answer of a node's gRPC listener, which speaks HTTP only for etcd's paths.
+    private struct Misdirected: Error {}
 }
 
 extension CommandError {

@@ -139,7 +139,12 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if event is ChannelShouldQuiesceEvent { isQuiescing = true }
+        if event is ChannelShouldQuiesceEvent || event is ConnectionDrain {
+            isQuiescing = true
+            // Hummingbird's handler closes after the last answer and keeps its event. The second event ends a stream.
+            context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+            return context.fireUserInboundEventTriggered(ConnectionDrain())
+        }
         if case ChannelEvent.inputClosed = event {
             isInputClosed = true
             if case .flushing = phase { return }

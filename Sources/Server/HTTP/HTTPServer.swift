@@ -1,6 +1,7 @@
 // The HTTP front end as a service: Hummingbird with our routes, bound to one address. It starts listening when it is
 // run and ends, after the requests in flight, when the group that runs it shuts down.
 package import Cluster
+package import EtcdFrontEnd
 package import FrontEndKit
 import Hummingbird
 import HummingbirdCore
@@ -27,6 +28,7 @@ package struct HTTPServer: Service {
     ///   - routes: each adds the routes of another part of the server.
     ///   - requests: counts what clients do.
     ///   - addresses: where clients reach this node, for `/status`.
+    ///   - etcd: serves etcd's JSON gateway.
     ///   - metrics: makes the text of `/metrics`; called on Swift's thread pool.
     ///   - onListening: called once with the bound port; useful with port 0.
     package init(
@@ -35,7 +37,7 @@ package struct HTTPServer: Service {
         pending: PendingRequests, group: any EventLoopGroup, diagnostics: Diagnostics = Diagnostics(), logger: Logger,
         authenticator: Authenticator, routes: [(HTTPRouteTable) -> Void] = [],
         requests: RequestMetrics = RequestMetrics(), addresses: [(listener: String, address: String)] = [],
-        connections: ConnectionGate = ConnectionGate(), exposure: Exposure? = nil,
+        connections: ConnectionGate = ConnectionGate(), exposure: Exposure? = nil, etcd: EtcdService? = nil,
         metrics: @escaping @Sendable () -> String,
         onListening: @escaping @Sendable (Int) async -> Void = { _ in }
     ) {
@@ -51,7 +53,8 @@ package struct HTTPServer: Service {
         application = Application(
             responder: handlers.responder { table in for add in routes { add(table) } },
             server: HTTPServerBuilder { responder in
-                HTTPConnections(responder: responder, metrics: requests.http, gate: connections) { connection, loop in
+                HTTPConnections(responder: responder, metrics: requests.http, gate: connections, etcd: etcd) {
+                    connection, loop in
                     KeyRouteHandler(
                         requests: layer.requests(on: loop), operations: operations.keys, authenticator: authenticator,
                         connection: connection)
@@ -78,19 +81,21 @@ package struct HTTPServer: Service {
     }
 }
 
-/// Hummingbird's HTTP/1 with ``HTTPConnectionHandler`` and ``KeyRouteHandler`` on every connection.
+/// Hummingbird's HTTP/1 with ``HTTPConnectionHandler``, ``KeyRouteHandler`` and ``GatewayHandler`` on every connection.
 private struct HTTPConnections: ServerChildChannel {
     private let http: HTTP1Channel
     private let metrics: ConnectionMetrics
     private let gate: ConnectionGate
+    private let etcd: EtcdService?
     private let keyRoutes: @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
 
     init(
         responder: @escaping HTTPChannelHandler.Responder, metrics: ConnectionMetrics, gate: ConnectionGate,
-        keyRoutes: @escaping @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
+        etcd: EtcdService?, keyRoutes: @escaping @Sendable (AcceptedConnection, any EventLoop) -> KeyRouteHandler
     ) {
         self.keyRoutes = keyRoutes
         self.gate = gate
+        self.etcd = etcd
         self.metrics = metrics
         http = HTTP1Channel(
             responder: responder,
@@ -114,6 +119,10 @@ private struct HTTPConnections: ServerChildChannel {
             try ConnectionMeter.install(on: channel, metrics)
             let connection = try gate.accept(channel, on: .http)
             try pipeline.addHandler(HTTPConnectionHandler(connection: connection), position: .before(codec))
+            if let etcd {
+                let gateway: GatewayHandler = GatewayHandler(etcd, connection: connection, isLast: false)
+                try pipeline.addHandler(gateway, position: .after(state))
+            }
             // Behind Hummingbird's own handler, which must see every request to time out and to stop connections.
             try pipeline.addHandler(keyRoutes(connection, channel.eventLoop), position: .after(state))
             return value

@@ -94,7 +94,7 @@ package struct CertificateSet: Sendable {
         }
         acceptingWithoutALPN = try context(.optionalVerification, [])
         dialingWithoutALPN = try context(.noHostnameVerification, [])
-        acceptingGRPC = try context(.optionalVerification, ["h2"])
+        acceptingGRPC = try context(.optionalVerification, ["h2", "http/1.1"])
         acceptingHTTP = try context(.optionalVerification, ["http/1.1"])
         dialingGRPC = try context(.noHostnameVerification, ["h2"])
         let pairs = [

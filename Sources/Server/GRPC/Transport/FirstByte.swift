@@ -4,15 +4,19 @@ import FrontEndKit
 import NIOCore
 import ServerConfig
 
-/// The last handler of a new connection. It leaves the pipeline at the first byte.
+/// The last handler of a new connection. It leaves the pipeline at the first byte, or at the second after a `P`.
 final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
-    typealias Setup = (_ first: UInt8, ChannelPipeline.SynchronousOperations) throws -> Void
+    typealias Setup = (_ first: UInt8?, ChannelPipeline.SynchronousOperations) throws -> Void
+
+    /// How HTTP/2 begins. `POST` and `PUT` differ in the second byte.
+    private static let preface: [UInt8] = Array("PR".utf8)
 
     private var setup: Setup?
+    private var received: ByteBuffer?
     private var deadline: Scheduled<Void>?
 
-    /// - Parameter setup: appends the handlers, which then get all bytes.
+    /// - Parameter setup: appends the handlers, which then get all bytes. Its byte is nil for HTTP/2.
     init(_ setup: @escaping Setup) { self.setup = setup }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -26,13 +30,17 @@ final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard let first: UInt8 = unwrapInboundIn(data).peekInteger(), let setup: Setup = setup.take() else { return }
+        received.setOrWriteImmutableBuffer(unwrapInboundIn(data))
+        guard let bytes: ByteBuffer = received else { return }
+        let start: [UInt8] = Array(bytes.readableBytesView.prefix(Self.preface.count))
+        guard !start.isEmpty, start != [Self.preface[0]], let setup: Setup = setup.take() else { return }
+        received = nil
         do {
-            try setup(first, context.pipeline.syncOperations)
+            try setup(start == Self.preface ? nil : start[0], context.pipeline.syncOperations)
         } catch {
             return context.close(promise: nil)
         }
-        context.fireChannelRead(data)
+        context.fireChannelRead(NIOAny(bytes))
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 

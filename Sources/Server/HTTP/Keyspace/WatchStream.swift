@@ -122,6 +122,9 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         try channel.syncOptions?.setOption(.maxMessagesPerRead, value: 1)
         try pipeline.addHandler(self, position: .before(handlers[0]))
         for handler in handlers { pipeline.removeHandler(handler, promise: nil) }
+        if let gateway = try? pipeline.handler(type: GatewayHandler.self) {
+            pipeline.removeHandler(gateway, promise: nil)
+        }
     }
 
     func handlerAdded(context: ChannelHandlerContext) {

@@ -1,0 +1,280 @@
+// etcd's JSON gateway on one HTTP/1.1 connection: turns each request into a call, and the call's messages into the
+// answer. A unary call has one JSON object each way. A stream takes any number of objects and answers with lines.
+package import FrontEndKit
+package import GRPCCore
+package import HTTPTypes
+package import NIOCore
+package import NIOHTTPTypes
+import ServerConfig
+
+/// The HTTP connection below a gateway. No method may call back into ``GatewayCalls``.
+package protocol GatewayConnection: AnyObject {
+    /// Whether too much is unsent. The connection calls ``GatewayCalls/resume()`` when that has ended.
+    var isFull: Bool { get }
+    func write(_ part: HTTPResponsePart)
+    func flush()
+    /// Asks for more input, which the connection delivers in a later turn of the loop.
+    func resumeInput()
+}
+
+/// Serves one request at a time, on its connection's event loop.
+package final class GatewayCalls {
+    private struct Call {
+        let route: GatewayRoute
+        var splitter: JSONSplitter
+        /// The request of a unary call until its body has ended.
+        var request: [UInt8]?
+        /// The response of a unary call until the call has succeeded.
+        var response: ByteBuffer?
+        var isAnswering: Bool = false
+        var deadline: Scheduled<Void>?
+    }
+
+    /// The longest answer to a Range. It is turned into JSON on the event loop, in one go.
+    static let rangeBytesMax: Int = 32 * 1024 * 1024
+    private static let prefixes: [String] = ["/v3/", "/v3beta/"]
+    private static let metadataPrefix: String = "grpc-metadata-"
+
+    private let service: EtcdService
+    private let accepted: AcceptedConnection
+    private let loop: any EventLoop
+    private var connection: (any GatewayConnection)?
+    private var calls: EtcdCalls?
+    private var id: EtcdCallID = 0
+    private var call: Call?
+    /// The request's bytes that count against the node's budget of unfinished messages.
+    private var countedBytes: Int = 0
+
+    /// Holds the connection until ``close()``.
+    package init(
+        _ service: EtcdService, connection: any GatewayConnection, accepted: AcceptedConnection, on loop: any EventLoop
+    ) {
+        self.service = service
+        self.connection = connection
+        self.accepted = accepted
+        self.loop = loop
+    }
+
+    /// Whether a request's target is one of etcd's and none of Strata's own.
+    package static func serves(_ target: String) -> Bool {
+        let path: Substring.UTF8View = Self.path(of: target).utf8
+        return path.elementsEqual("/version".utf8) || prefixes.contains { path.starts(with: $0.utf8) }
+    }
+
+    private static func path(of target: String) -> Substring {
+        target[..<(target.utf8.firstIndex(of: UInt8(ascii: "?")) ?? target.endIndex)]
+    }
+
+    /// Whether a request still lacks the end of its answer.
+    package var isBusy: Bool { call != nil }
+    /// Whether the running call ends only when its client goes.
+    package var isWatching: Bool { call?.route.method == .watch }
+    /// Whether the running call takes more of its body now.
+    package var wantsBody: Bool { call != nil && calls?.wantsMessage(on: id) == true }
+
+    // MARK: Requests
+
+    /// Begins a request, or answers it at once.
+    package func begin(_ request: HTTPRequest) {
+        let path: Substring = Self.path(of: request.path ?? "")
+        if path == "/version" || path == "/health" { return answerProbe(path, by: request.method) }
+        guard let prefix: String = Self.prefixes.first(where: { path.hasPrefix($0) }) else {
+            let sentence: String = "this port has only etcd's /v3/, /version and /health; use the node's --http port"
+            return refuse(RPCError(code: .notFound, message: sentence), as: .misdirectedRequest)
+        }
+        guard let route: GatewayRoute = GatewayRoute.named(path.dropFirst(prefix.count)) else {
+            return refuse(RPCError(code: .unimplemented, message: "Strata does not serve this call of etcd's API"))
+        }
+        guard request.method == .post else {
+            return refuse(RPCError(code: .unimplemented, message: "Method Not Allowed; use POST"))
+        }
+        let headers: EtcdHeaders = Self.headers(of: request.headerFields)
+        id = id == .max ? 1 : id + 1
+        call = Call(route: route, splitter: JSONSplitter(bytesMax: route.textBytesMax))
+        if let timeout: UInt64 = headers.timeout, timeout < UInt64(Int64.max / 2) {
+            call?.deadline = loop.assumeIsolated().scheduleTask(in: .nanoseconds(Int64(timeout))) { () -> Void in
+                self.fail(RPCError(code: .deadlineExceeded, message: "context deadline exceeded"))
+                self.flush()
+            }
+        }
+        if calls == nil { calls = EtcdCalls(service, connection: accepted, transport: self, on: loop) }
+        calls?.begin(id, route.method, headers)
+    }
+
+    /// Answers a request that the connection does not let through.
+    package func deny(_ sentence: String) { refuse(RPCError(code: .permissionDenied, message: sentence)) }
+
+    private static func headers(of fields: HTTPFields) -> EtcdHeaders {
+        var headers: EtcdHeaders = EtcdHeaders()
+        for field: HTTPField in fields {
+            var name: String = field.name.canonicalName
+            if name.hasPrefix(metadataPrefix) { name.removeFirst(metadataPrefix.count) }
+            switch name {
+            case "grpc-timeout": headers.timeout = EtcdHeaders.nanoseconds(ofTimeout: field.value)
+            case FailedRequests.header: headers.requestID = field.value
+            default: headers.note(name, field.value)
+            }
+        }
+        return headers
+    }
+
+    /// Reads as much of a part of the body as the call takes now.
+    package func receive(_ body: inout ByteBuffer) {
+        defer { countHeldBytes() }
+        do throws(RPCError) {
+            while body.readableBytes > 0, wantsBody, let route: GatewayRoute = call?.route {
+                // As in etcd, a unary call ignores what follows its object.
+                guard call?.request == nil else { return body.moveReaderIndex(to: body.writerIndex) }
+                guard let text: [UInt8] = try nextObject(of: &body) else { return }
+                let message: [UInt8] = try route.message(fromJSON: text)
+                if route.method.isStream { calls?.receive(message, on: id) } else { call?.request = message }
+            }
+        } catch {
+            fail(error)
+        }
+    }
+
+    private func nextObject(of body: inout ByteBuffer) throws(RPCError) -> [UInt8]? {
+        do throws(JSONSplitter.Failure) { return try call?.splitter.next(from: &body) } catch { throw RPCError(error) }
+    }
+
+    /// Ends the body. Call it only while the call ``wantsBody``.
+    package func endBody() {
+        guard let method: EtcdMethod = call?.route.method else { return }
+        guard call?.splitter.heldBytes == 0 else {
+            return fail(RPCError(code: .invalidArgument, message: "unexpected EOF: the body ends inside an object"))
+        }
+        if method.isStream {
+            calls?.endInput(of: id)
+        } else {
+            let request: [UInt8] = call?.request.take() ?? []
+            countHeldBytes()
+            calls?.receive(request, on: id)
+        }
+    }
+
+    private func countHeldBytes() {
+        let held: Int = (call?.splitter.heldBytes ?? 0) + (call?.request?.count ?? 0)
+        guard held != countedBytes else { return }
+        service.authenticator.connections.changeUnfinishedBytes(by: held - countedBytes, of: accepted)
+        countedBytes = held
+    }
+
+    /// The connection has room again.
+    package func resume() { calls?.resume() }
+
+    /// The node stops, so a stream ends.
+    package func drain() { calls?.drain() }
+
+    /// The connection is gone.
+    package func close() {
+        connection = nil
+        forgetCall()
+        calls.take()?.close()
+    }
+
+    // MARK: Answers
+
+    private func answerProbe(_ path: Substring, by method: HTTPRequest.Method) {
+        guard method == .get || method == .head else {
+            let failure: RPCError = RPCError(code: .unimplemented, message: "Method Not Allowed; use GET")
+            return answer(.methodNotAllowed, failure.gatewayBody, [.allow: "GET, HEAD"])
+        }
+        var text: JSONText = JSONText()
+        var isGood: Bool = true
+        if path == "/version" {
+            text.write("etcdserver", EtcdService.version)
+            text.write("etcdcluster", EtcdService.clusterVersion)
+        } else {
+            // Anybody may ask, so the node's own reason, which names nodes and groups, is left out.
+            isGood = service.node.etcdStatus().problem == nil
+            text.write("health", String(isGood))
+            text.write("reason", isGood ? "" : "the node does not serve; see its status")
+        }
+        answer(isGood ? .ok : .serviceUnavailable, text.finished())
+    }
+
+    private func refuse(_ failure: RPCError, as status: HTTPResponse.Status? = nil) {
+        answer(status ?? failure.httpStatus, failure.gatewayBody)
+    }
+
+    private func answer(_ status: HTTPResponse.Status, _ body: ByteBuffer, _ fields: HTTPFields = [:]) {
+        var fields: HTTPFields = fields
+        fields[.contentType] = "application/json"
+        fields[.contentLength] = String(body.readableBytes)
+        connection?.write(.head(HTTPResponse(status: status, headerFields: fields)))
+        connection?.write(.body(body))
+        connection?.write(.end(nil))
+    }
+
+    private func writeLine(_ line: ByteBuffer?, status: HTTPResponse.Status = .ok) {
+        if call?.isAnswering == false {
+            call?.isAnswering = true
+            connection?.write(.head(HTTPResponse(status: status, headerFields: [.contentType: "application/json"])))
+        }
+        if let line { connection?.write(.body(line)) }
+    }
+
+    /// Ends the running call for a reason of the gateway's own.
+    private func fail(_ failure: RPCError) {
+        finish(id, with: failure)
+        calls?.cancel(id)
+    }
+
+    /// The same from inside a call of ``EtcdCalls``.
+    private func abandon(_ call: EtcdCallID, _ failure: RPCError) {
+        finish(call, with: failure)
+        loop.assumeIsolated().execute { self.calls?.cancel(call) }
+    }
+
+    private func forgetCall() {
+        call.take()?.deadline?.cancel()
+        countHeldBytes()
+    }
+}
+
+extension GatewayCalls: EtcdTransport {
+    package func room(forCall call: EtcdCallID) -> AnswerRoom {
+        guard call == id, self.call != nil, let connection else { return .gone }
+        return connection.isFull ? .full : .free
+    }
+
+    package func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
+        guard call == id, let route: GatewayRoute = self.call?.route else { return }
+        guard route.method != .range || head.count + body.count <= Self.rangeBytesMax else {
+            let sentence: String = "the answer is longer than \(Self.rangeBytesMax) bytes; read the range with a limit"
+            return abandon(call, RPCError(code: .resourceExhausted, message: sentence))
+        }
+        guard let json: [UInt8] = try? route.json(of: head + body) else {
+            return abandon(call, RPCError(code: .internalError, message: "the answer has no form in JSON; use gRPC"))
+        }
+        guard route.method.isStream else {
+            self.call?.response = ByteBuffer(bytes: json)
+            return
+        }
+        var line: ByteBuffer = ByteBuffer()
+        line.reserveCapacity(json.count + 16)
+        line.writeStaticString(#"{"result":"#)
+        line.writeBytes(json)
+        line.writeStaticString("}\n")
+        writeLine(line)
+    }
+
+    package func finish(_ call: EtcdCallID, with failure: RPCError?) {
+        guard call == id, let ended: Call = self.call else { return }
+        if ended.route.method.isStream {
+            writeLine(failure?.gatewayLine, status: failure?.httpStatus ?? .ok)
+            connection?.write(.end(nil))
+        } else if let failure {
+            refuse(failure)
+        } else {
+            answer(.ok, ended.response ?? ByteBuffer(staticString: "{}"))
+        }
+        forgetCall()
+        connection?.resumeInput()
+    }
+
+    package func resumeInput(of call: EtcdCallID) { connection?.resumeInput() }
+
+    package func flush() { connection?.flush() }
+}

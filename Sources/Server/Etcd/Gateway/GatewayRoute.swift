@@ -1,0 +1,81 @@
+// The paths of etcd's JSON gateway, and the translation of their messages between JSON and protobuf. As in etcd, fields
+// keep the names of the `.proto` files, and a request's unknown fields are ignored.
+import GRPCCore
+import StrataProtocol
+import SwiftProtobuf
+
+/// One call of etcd's API, as the gateway serves it.
+struct GatewayRoute: Sendable {
+    let method: EtcdMethod
+    private let request: any Message.Type
+    private let response: any Message.Type
+
+    private init?(_ name: String, _ request: any Message.Type, _ response: any Message.Type) {
+        guard let method: EtcdMethod = EtcdMethod.byPath["/etcdserverpb." + name] else { return nil }
+        self.method = method
+        self.request = request
+        self.response = response
+    }
+
+    /// The route of a path below `/v3/`. The calls of leases also have older paths below `kv/`.
+    static func named(_ path: Substring) -> GatewayRoute? {
+        routes[String(path.hasPrefix("kv/lease/") ? path.dropFirst("kv/".count) : path)] ?? nil
+    }
+
+    private static let routes: [String: GatewayRoute?] = [
+        "kv/range": GatewayRoute("KV/Range", Etcdserverpb_RangeRequest.self, Etcdserverpb_RangeResponse.self),
+        "kv/put": GatewayRoute("KV/Put", Etcdserverpb_PutRequest.self, Etcdserverpb_PutResponse.self),
+        "kv/deleterange": GatewayRoute(
+            "KV/DeleteRange", Etcdserverpb_DeleteRangeRequest.self, Etcdserverpb_DeleteRangeResponse.self),
+        "kv/txn": GatewayRoute("KV/Txn", Etcdserverpb_TxnRequest.self, Etcdserverpb_TxnResponse.self),
+        "kv/compaction": GatewayRoute(
+            "KV/Compact", Etcdserverpb_CompactionRequest.self, Etcdserverpb_CompactionResponse.self),
+        "watch": GatewayRoute("Watch/Watch", Etcdserverpb_WatchRequest.self, Etcdserverpb_WatchResponse.self),
+        "lease/grant": GatewayRoute(
+            "Lease/LeaseGrant", Etcdserverpb_LeaseGrantRequest.self, Etcdserverpb_LeaseGrantResponse.self),
+        "lease/revoke": GatewayRoute(
+            "Lease/LeaseRevoke", Etcdserverpb_LeaseRevokeRequest.self, Etcdserverpb_LeaseRevokeResponse.self),
+        "lease/keepalive": GatewayRoute(
+            "Lease/LeaseKeepAlive", Etcdserverpb_LeaseKeepAliveRequest.self, Etcdserverpb_LeaseKeepAliveResponse.self),
+        "lease/timetolive": GatewayRoute(
+            "Lease/LeaseTimeToLive", Etcdserverpb_LeaseTimeToLiveRequest.self,
+            Etcdserverpb_LeaseTimeToLiveResponse.self),
+        "lease/leases": GatewayRoute(
+            "Lease/LeaseLeases", Etcdserverpb_LeaseLeasesRequest.self, Etcdserverpb_LeaseLeasesResponse.self),
+        "cluster/member/list": GatewayRoute(
+            "Cluster/MemberList", Etcdserverpb_MemberListRequest.self, Etcdserverpb_MemberListResponse.self),
+        "maintenance/alarm": GatewayRoute(
+            "Maintenance/Alarm", Etcdserverpb_AlarmRequest.self, Etcdserverpb_AlarmResponse.self),
+        "maintenance/status": GatewayRoute(
+            "Maintenance/Status", Etcdserverpb_StatusRequest.self, Etcdserverpb_StatusResponse.self),
+        "auth/authenticate": GatewayRoute(
+            "Auth/Authenticate", Etcdserverpb_AuthenticateRequest.self, Etcdserverpb_AuthenticateResponse.self),
+    ]
+
+    /// The longest JSON text of one request. Base64 and the fields' names make it longer than its message.
+    var textBytesMax: Int { 2 * method.requestBytesMax }
+
+    /// The request message that a JSON object describes.
+    func message(fromJSON text: [UInt8]) throws(RPCError) -> [UInt8] {
+        var options: JSONDecodingOptions = JSONDecodingOptions()
+        options.ignoreUnknownFields = true
+        let message: [UInt8]
+        do {
+            message = try request.init(jsonUTF8Bytes: text, options: options).serializedBytes()
+        } catch {
+            throw RPCError(
+                code: .invalidArgument,
+                message: "the body is not the JSON of \(request.protoMessageName) (\(error)); "
+                    + "keys and values are in base64")
+        }
+        guard message.count <= method.requestBytesMax else { throw EtcdMethod.tooLarge }
+        return message
+    }
+
+    /// The JSON object of a response message.
+    func json(of message: [UInt8]) throws -> [UInt8] {
+        var options: JSONEncodingOptions = JSONEncodingOptions()
+        options.preserveProtoFieldNames = true
+        return try response.init(serializedBytes: message).jsonUTF8Bytes(options: options)
+    }
+}

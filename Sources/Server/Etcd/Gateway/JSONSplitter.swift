@@ -1,0 +1,66 @@
+// Cuts a request's body into its JSON objects, however the bytes arrive. It reads only brackets and strings, and leaves
+// the grammar to the decoder. Its limits bound the memory and the stack that decoding one object can take.
+import NIOCore
+
+/// Finds the ends of JSON objects that follow each other.
+struct JSONSplitter {
+    enum Failure: Error {
+        case notAnObject, tooLong, tooComplex
+    }
+
+    /// Open objects and arrays. A transaction inside another takes three.
+    static let depthMax: Int = 100
+    /// Objects and arrays of one message.
+    static let containersMax: Int = 32_768
+
+    private let bytesMax: Int
+    private var text: [UInt8] = []
+    private var depth: Int = 0
+    private var containers: Int = 0
+    private var isInString: Bool = false
+    private var isEscaped: Bool = false
+
+    init(bytesMax: Int) { self.bytesMax = bytesMax }
+
+    /// The bytes of an object that has begun and not ended.
+    var heldBytes: Int { text.count }
+
+    /// Reads up to the end of the next object and returns it; nil if the input ends first.
+    mutating func next(from input: inout ByteBuffer) throws(Failure) -> [UInt8]? {
+        if depth == 0 {
+            let blanks: Int = input.readableBytesView.prefix { $0 == 0x20 || $0 == 0x09 || $0 == 0x0A || $0 == 0x0D }
+                .count
+            input.moveReaderIndex(forwardBy: blanks)
+            guard let first: UInt8 = input.peekInteger() else { return nil }
+            guard first == UInt8(ascii: "{") else { throw .notAnObject }
+        }
+        var count: Int = 0
+        for byte: UInt8 in input.readableBytesView {
+            count += 1
+            try scan(byte)
+            if depth == 0 { break }
+        }
+        guard count <= bytesMax - text.count else { throw .tooLong }
+        text += input.readBytes(length: count) ?? []
+        guard depth == 0 else { return nil }
+        containers = 0
+        return exchange(&text, with: [])
+    }
+
+    private mutating func scan(_ byte: UInt8) throws(Failure) {
+        if isInString {
+            isInString = isEscaped || byte != UInt8(ascii: "\"")
+            isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+            return
+        }
+        switch byte {
+        case UInt8(ascii: "\""): isInString = true
+        case UInt8(ascii: "{"), UInt8(ascii: "["):
+            depth += 1
+            containers += 1
+            guard depth <= Self.depthMax, containers <= Self.containersMax else { throw .tooComplex }
+        case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
+        default: break
+        }
+    }
+}
