@@ -281,10 +281,12 @@ extension EtcdCalls: KeyClient {
         call.gathered = range
         try range.add(page)
         guard let next = range.next else {
+            let response: [UInt8] = range.drainResponse()
+            transport?.keep(range, untilSent: call.id)
             // The layer has counted the request, but not these bytes.
-            call.caller.count(bytes: range.response.count)
-            service.operations.range.count(received: 0, sent: range.response.count)
-            return answer(call, range.response)
+            call.caller.count(bytes: response.count)
+            service.operations.range.count(received: 0, sent: response.count)
+            return answer(call, response)
         }
         // This node has applied the first page's revision, so no leader is asked.
         let operation: KeyOperation = .keyspace(.only(.range(next)), session: nil, consistency: .stale)

@@ -14,7 +14,7 @@ enum EtcdLimits {
     static let partsMax: Int = 16_384
     /// The keys and values of the answer to a Range.
     static let answerBytesMax: Int = 256 * 1024 * 1024
-    /// The keys and values that a node holds for Ranges whose answers are not whole yet.
+    /// The keys and values that a node holds for Ranges of several pages, until their answers are sent.
     static let gatheredBytesMax: Int = 2 * answerBytesMax
     /// How long one page of a Range may take, if the client's deadline allows it.
     static let rangeNanosecondsMax: UInt64 = 300_000_000_000

@@ -15,6 +15,9 @@ package protocol EtcdTransport: AnyObject {
     /// Queues one message, which is `head` followed by `body`. Many watches can share one `body`.
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID)
 
+    /// Keeps an object until the call's messages are sent or dropped. It stands for their share of a node's budget.
+    func keep(_ share: AnyObject, untilSent call: EtcdCallID)
+
     /// Ends a call after its queued messages; nil means success. A failure may drop what a full stream still holds.
     func finish(_ call: EtcdCallID, with failure: RPCError?)
 
@@ -23,6 +26,11 @@ package protocol EtcdTransport: AnyObject {
 
     /// Writes what is queued to the socket. Inside a call from the transport it is not needed.
     func flush()
+}
+
+extension EtcdTransport {
+    /// For a transport that has its own bounds on long answers and on the time for reading them.
+    package func keep(_ share: AnyObject, untilSent call: EtcdCallID) {}
 }
 
 /// The metadata of a call.

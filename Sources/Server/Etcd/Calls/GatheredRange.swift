@@ -28,8 +28,8 @@ final class GatheredRange {
 
     deinit { service.gatheredBytes.subtract(heldBytes, ordering: .relaxed) }
 
-    /// The `RangeResponse`, once there is no next page.
-    var response: [UInt8] { writer.bytes }
+    /// Gives up the `RangeResponse`, once there is no next page. It counts against the budget while this object lives.
+    func drainResponse() -> [UInt8] { exchange(&writer, with: WireWriter()).bytes }
 
     /// Adds the page that ``next`` has asked for.
     func add(_ page: RangePage) throws(RPCError) {
