@@ -14,7 +14,8 @@ struct FuzzTarget {
         return try treeTargets(corpus) + logTargets(corpus) + hashLogTargets(corpus) + segmentTargets(corpus)
             + identityTargets(corpus) + recordTargets() + peerTargets() + nodeTargets() + commandTargets()
             + serverTargets() + grpcTargets() + walTargets(corpus)
-            + streamTargets() + jsonTargets() + kafkaTargets() + keyspaceTargets()
+            + streamTargets() + jsonTargets() + gatewayTargets() + kafkaTargets() + keyspaceTargets()
+            + etcdTargets()
     }
 }
 

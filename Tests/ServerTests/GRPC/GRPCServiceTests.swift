@@ -2,6 +2,7 @@
 // every kind of start, following, and the key-value calls.
 import Broker
 import Cluster
+import EtcdFrontEnd
 import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2
@@ -26,10 +27,12 @@ func bindGRPC(
     _ services: [any RegistrableRPCService], _ store: FakeStore = FakeStore(),
     operations: GRPCOperations = GRPCOperations(), authenticator: Authenticator = .off
 ) async throws -> (port: Int, server: GRPCServer<GRPCTransport>) {
+    let layer = store.layer
     let (transport, server) = try await GRPCListener(
-        address: ListenAddress(parsing: "127.0.0.1:0"), services: services, layer: store.layer, operations: operations,
+        address: ListenAddress(parsing: "127.0.0.1:0"), services: services, layer: layer, operations: operations,
         connections: ConnectionMetrics(), diagnostics: Diagnostics(), logger: Logger(label: "test"),
-        access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { _ in nil })
+        access: AccessInterceptor(authenticator: authenticator, requests: ServiceRequests { _ in nil }),
+        etcd: EtcdService(node: FakeEtcdNode(), layer: layer, authenticator: authenticator, metrics: RequestMetrics())
     ).bind()
     return (transport.port, server)
 }

@@ -67,6 +67,7 @@ import Testing
             case .resp: try await overRESP(store, users.authenticator())
             case .grpc: try await overGRPC(store, users.authenticator())
             case .http: try await overHTTP(store, users.authenticator())
+            case .etcd: try await overEtcd(store, users.authenticator())
             case .kafka: [Verdict]()
             }
         #expect(verdicts.count == Self.cases.count)
@@ -165,6 +166,44 @@ import Testing
                         .unauthenticated: .unauthenticated, .permissionDenied: .denied, .aborted: .sessionOver,
                     ]
                     verdicts.append(codes[error.code] ?? .other)
+                }
+            }
+            return verdicts
+        }
+    }
+
+    /// etcd's API has no increment and opens no sessions: a transaction and a lease need the same permissions. The fake
+    /// store refuses all but puts, once the permissions are checked.
+    private func overEtcd(_ store: FakeStore, _ authenticator: Authenticator) async throws -> [Verdict] {
+        let (port, server) = try await bindGRPC([], store, authenticator: authenticator)
+        let serving = Task { try await server.serve() }
+        defer { serving.cancel() }
+        return try await withLoopbackClient(port: port) { client in
+            let (keys, leases) = (Etcdserverpb_KV.Client(wrapping: client), Etcdserverpb_Lease.Client(wrapping: client))
+            var verdicts: [Verdict] = []
+            for each in Self.cases {
+                var metadata = each.authorization.map { ["authorization": .string($0)] } ?? Metadata()
+                let key = Data(each.key.utf8)
+                do {
+                    switch each.ask {
+                    case .get: _ = try await keys.range(.with { $0.key = key }, metadata: metadata)
+                    case .put: _ = try await keys.put(.with { $0.key = key }, metadata: metadata)
+                    case .delete: _ = try await keys.deleteRange(.with { $0.key = key }, metadata: metadata)
+                    case .increment:
+                        let put = Etcdserverpb_RequestOp.with { $0.requestPut.key = key }
+                        _ = try await keys.txn(.with { $0.failure = [put] }, metadata: metadata)
+                    case .openSession: _ = try await leases.leaseGrant(.init(), metadata: metadata)
+                    case .closeForeignSession:
+                        metadata.addString("\(Self.foreignSession),1,0", forKey: "strata-session")
+                        _ = try await keys.put(.with { $0.key = key }, metadata: metadata)
+                    }
+                    verdicts.append(.allowed)
+                } catch let error as RPCError {
+                    let texts: [String: Verdict] = [
+                        "etcdserver: user name is empty": .unauthenticated, "etcdserver: permission denied": .denied,
+                        "this store is a fake": .allowed,
+                    ]
+                    verdicts.append(texts[error.message] ?? (error.code == .aborted ? .sessionOver : .other))
                 }
             }
             return verdicts
