@@ -8,17 +8,17 @@ final class EtcdWatch {
     let id: Int64
     let source: KeyWatch
     let selection: WatchSelection
-    let wantsNotices: Bool
+    private let wantsNotices: Bool
     /// The revision before the first one that the watch reports. It may lie in the future.
     let beforeStart: UInt64
     /// All events through this revision are on their way to the client.
-    var served: UInt64
-    var isOpen: Bool = true
+    private(set) var served: UInt64
+    private(set) var isOpen: Bool = true
     /// It fetches events again that it gave back.
-    var isRecalled: Bool = false
+    private(set) var isRecalled: Bool = false
     /// It has sent events in this period of `progress_notify`.
-    var wasActive: Bool = false
-    var isNoticeDue: Bool = false
+    private var wasActive: Bool = false
+    private(set) var isNoticeDue: Bool = false
 
     init(id: Int64, _ creation: WatchCreation, source: KeyWatch) {
         self.id = id
@@ -28,6 +28,24 @@ final class EtcdWatch {
         beforeStart = creation.query.from.map { $0 - 1 } ?? source.revision
         served = beforeStart
     }
+
+    func serve(through revision: UInt64) { served = max(served, revision) }
+
+    func recall() { isRecalled = true }
+
+    /// - Returns: whether the watch was recalled.
+    func endRecall() -> Bool { exchange(&isRecalled, with: false) }
+
+    /// Ends a period of `progress_notify`. If it had no events, the watch asks the engine how far it is.
+    func endPeriod() {
+        guard wantsNotices else { return }
+        isNoticeDue = !exchange(&wasActive, with: false)
+        if isNoticeDue { source.requestProgress() }
+    }
+
+    func noteEventsSent() { (wasActive, isNoticeDue) = (true, false) }
+
+    func noteNoticeSent() { isNoticeDue = false }
 
     func close() {
         isOpen = false

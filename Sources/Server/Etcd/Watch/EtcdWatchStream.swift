@@ -18,7 +18,7 @@ final class EtcdWatchStream {
     }
 
     private static let tooManyWatches: String =
-        "a stream has at most \(EtcdWatchLimits.watchesMax) watches; cancel some, or watch a prefix instead of many keys"
+        "a stream has at most \(EtcdWatchLimits.watchesMax) watches; cancel some, or watch a prefix instead"
     /// Clients open the stream again after this status, and sign in again for it.
     private static let credentialsEnded: RPCError = RPCError(
         code: .unavailable, message: "the stream's credentials are no longer valid; sign in again and resume")
@@ -147,7 +147,7 @@ final class EtcdWatchStream {
         if hasAnswerReady { return attend() }
         while recallCount < EtcdWatchLimits.recallsMax, let watch: EtcdWatch = toRecall.popFirst() {
             guard watch.isOpen else { continue }
-            watch.isRecalled = true
+            watch.recall()
             recallCount += 1
             pull(watch)
         }
@@ -165,10 +165,7 @@ final class EtcdWatchStream {
         if outbox.stalledSeconds > EtcdWatchLimits.stallSecondsMax { return end(EtcdError.timedOut) }
         seconds += 1
         guard seconds.isMultiple(of: EtcdWatchLimits.noticeSeconds) else { return }
-        for watch in watches.values where watch.wantsNotices {
-            watch.isNoticeDue = !exchange(&watch.wasActive, with: false)
-            if watch.isNoticeDue { watch.source.requestProgress() }
-        }
+        for watch in watches.values { watch.endPeriod() }
     }
 
     // MARK: Requests
@@ -265,7 +262,7 @@ final class EtcdWatchStream {
     private func pull(_ watch: EtcdWatch) { watch.source.next { self.receive($0, for: watch) } }
 
     private func receive(_ next: KeyWatch.Next, for watch: EtcdWatch) {
-        let wasRecalled: Bool = exchange(&watch.isRecalled, with: false)
+        let wasRecalled: Bool = watch.endRecall()
         if wasRecalled { recallCount -= 1 }
         attend()
         guard watch.isOpen else { return }
@@ -297,7 +294,7 @@ final class EtcdWatchStream {
         guard !events.isEmpty else { return }
         let encoded: EncodedEvents = shared.encode(events, for: watch.selection)
         guard !encoded.parts.isEmpty else { return sendNoticeIfDue(to: watch) }
-        (watch.wasActive, watch.isNoticeDue) = (true, false)
+        watch.noteEventsSent()
         progress.tell(through)
         outbox.send(encoded, to: watch.id, through: through)
     }
@@ -314,7 +311,7 @@ final class EtcdWatchStream {
         // A watch that starts in the future is served beyond the store's revision.
         guard watch.isNoticeDue, watch.served > 0, watch.served <= min(progress.limit, shared.keys.appliedRevision)
         else { return }
-        watch.isNoticeDue = false
+        watch.noteNoticeSent()
         progress.tell(watch.served)
         outbox.send(WatchResponse(id: watch.id, revision: watch.served))
     }

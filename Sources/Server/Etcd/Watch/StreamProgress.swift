@@ -43,7 +43,7 @@ struct StreamProgress {
     /// Notes that all events of a watch through a revision are on their way.
     mutating func serve(_ watch: EtcdWatch, through revision: UInt64) {
         let wasAwaited: Bool = awaits(watch)
-        watch.served = max(watch.served, revision)
+        watch.serve(through: revision)
         if wasAwaited, !awaits(watch) { behind -= 1 }
     }
 

@@ -72,15 +72,9 @@ final class WatchLoop {
     /// Whether another batch may wait for room.
     var canHold: Bool { heldBytes < heldBytesMax }
 
-    func hold(_ events: EncodedEvents) {
-        if events.holders == 0 { heldBytes += events.byteCount }
-        events.holders += 1
-    }
+    func hold(_ events: EncodedEvents) { heldBytes += events.hold() }
 
-    func release(_ events: EncodedEvents) {
-        events.holders -= 1
-        if events.holders == 0 { heldBytes -= events.byteCount }
-    }
+    func release(_ events: EncodedEvents) { heldBytes -= events.release() }
 
     private func forgetEncoded() {
         encoded = [:]

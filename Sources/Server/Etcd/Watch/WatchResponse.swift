@@ -48,8 +48,8 @@ final class EncodedEvents {
     /// One for each response. Several are fragments; there is none if the filters leave no event.
     let parts: [[UInt8]]
     let byteCount: Int
-    /// The messages that wait for room with these events. ``WatchLoop`` counts them.
-    var holders: Int = 0
+    /// The messages that wait for room with these events.
+    private var holders: Int = 0
 
     init(_ events: [KeyEvent], for selection: WatchSelection) {
         let partBytesMax: Int = selection.allowsFragments ? EtcdWatchLimits.fragmentBytesMax : .max
@@ -66,6 +66,18 @@ final class EncodedEvents {
         if bytes > 0 { parts.append(Self.encode(events[first...], for: selection, bytes: bytes)) }
         self.parts = parts
         byteCount = parts.reduce(0) { $0 + $1.count }
+    }
+
+    /// - Returns: the bytes that are held from now on, which are none after the first holder.
+    func hold() -> Int {
+        holders += 1
+        return holders == 1 ? byteCount : 0
+    }
+
+    /// - Returns: the bytes that are held no longer, which are none before the last holder.
+    func release() -> Int {
+        holders -= 1
+        return holders == 0 ? byteCount : 0
     }
 
     private static func encode(_ events: ArraySlice<KeyEvent>, for selection: WatchSelection, bytes: Int) -> [UInt8] {
