@@ -1,6 +1,7 @@
 // The gRPC listener as a service: clients' and peers' calls on one port. Peer streams never end by themselves, so a
 // graceful stop gives running calls a moment and then closes what is left.
 package import Cluster
+package import EtcdFrontEnd
 package import FrontEndKit
 package import GRPCCore
 package import Logging
@@ -21,15 +22,17 @@ package struct GRPCListener: Service {
     private let diagnostics: Diagnostics
     private let logger: Logger
     private let access: AccessInterceptor
-    private let other: (any SharedPortProtocol)?
+    private let etcd: EtcdService?
+    private let others: [any SharedPortProtocol]
 
     /// - Parameters:
     ///   - layer: serves `KeyValue`, which is not among the `services`.
-    ///   - other: the protocol that shares the port, if any.
+    ///   - etcd: serves etcd's API; without it those calls are UNIMPLEMENTED.
+    ///   - others: the protocols that share the port.
     package init(
         address: ListenAddress, services: [any RegistrableRPCService], layer: RequestLayer, operations: GRPCOperations,
         connections: ConnectionMetrics, diagnostics: Diagnostics, logger: Logger, access: AccessInterceptor,
-        other: (any SharedPortProtocol)? = nil
+        etcd: EtcdService? = nil, others: [any SharedPortProtocol] = []
     ) {
         self.address = address
         self.services = services
@@ -39,7 +42,8 @@ package struct GRPCListener: Service {
         self.diagnostics = diagnostics
         self.logger = logger
         self.access = access
-        self.other = other
+        self.etcd = etcd
+        self.others = others
     }
 
     /// Binds the address. The services answer once the server is served.
@@ -47,8 +51,8 @@ package struct GRPCListener: Service {
         let keys = KeyMethods(
             layer: layer, authenticator: access.authenticator, operations: operations.keys, tracer: operations.tracer)
         let transport = try await GRPCTransport(
-            address: address, keys: keys, diagnostics: diagnostics, metrics: connections,
-            gate: access.authenticator.connections, other: other)
+            address: address, keys: keys, etcd: etcd, diagnostics: diagnostics, metrics: connections,
+            gate: access.authenticator.connections, others: others)
         let interceptors = operations.interceptors + access.pipeline
         return (transport, GRPCServer(transport: transport, services: services, interceptorPipeline: interceptors))
     }

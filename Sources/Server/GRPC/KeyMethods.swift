@@ -6,8 +6,6 @@ import Foundation
 import FrontEndKit
 import GRPCCore
 import KeyValue
-import NIOCore
-import NIOHPACK
 import StrataProtocol
 import SwiftProtobuf
 import Tracing
@@ -20,7 +18,7 @@ struct KeyMethods: Sendable {
     let tracer: TraceFile?
 
     /// The client's trace context; nil if it sent none, or if tracing is off.
-    func trace(in headers: HPACKHeaders) -> InstrumentationContext? {
+    func trace(in headers: HeaderBlock) -> InstrumentationContext? {
         tracer?.caller(Metadata(headers), GRPCTraceExtractor())
     }
 }
@@ -126,6 +124,7 @@ enum KeyMethod: CaseIterable {
 /// One call of `KeyValue`, from its headers to its answer.
 struct KeyCall {
     let method: KeyMethod
+    let authorization: String?
     let requestID: String?
     let trace: InstrumentationContext?
     let begun: UInt64 = MonotonicClock.now()
@@ -137,7 +136,7 @@ struct KeyCall {
     init(_ method: KeyMethod, _ headers: CallHeaders, trace: InstrumentationContext?, bytesMax: Int) {
         self.method = method
         self.trace = trace
-        (requestID, clientTimeout) = (headers.requestID, headers.timeout)
+        (authorization, requestID, clientTimeout) = (headers.authorization, headers.requestID, headers.timeout)
         messages = MessageReader(bytesMax: bytesMax)
     }
 
@@ -147,8 +146,8 @@ struct KeyCall {
     /// have been long on its way.
     func timeout(atMost limit: UInt64) -> UInt64 { min(clientTimeout ?? .max, MonotonicClock.now() - begun + limit) }
 
-    mutating func receive(_ frame: ByteBuffer, padding: Int) throws(RPCError) {
-        try messages.append(frame, padding: padding)
+    mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
+        try messages.append(bytes)
         if messages.messageCount + (messages.isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
     }
 

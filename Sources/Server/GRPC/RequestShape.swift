@@ -104,7 +104,8 @@ extension RequestShape {
         var types: Types = [:]
         for file in set.file { declare(file.messageType, in: ".\(file.package)", into: &types) }
         var shapes: [String: RequestShape] = [:]
-        for file in set.file {
+        // etcd's requests contain their own type. Their module reads them, with limits of its own.
+        for file in set.file where file.package != "etcdserverpb" {
             for service in file.service {
                 for method in service.method {
                     let path: String = "/\(file.package).\(service.name)/\(method.name)"

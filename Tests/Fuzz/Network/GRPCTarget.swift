@@ -2,7 +2,6 @@
 import KeyValue
 import NIOCore
 import NIOEmbedded
-import NIOHTTP2
 import ServerConfig
 
 @testable import FrontEndKit
@@ -28,6 +27,7 @@ private func head(_ mutator: inout Mutator) -> [UInt8] {
 
 private func conversation(_ mutator: inout Mutator) -> [UInt8] {
     var bytes = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + frame(4, stream: 0, [])
+    if mutator.chance(1, in: 2) { bytes += frame(4, flags: 1, stream: 0, []) }
     var newest = -1
     for step in 0...mutator.below(30) {
         let stream = mutator.chance(1, in: 8) ? 1 + 2 * mutator.below(newest / 2 + 1) : newest
@@ -41,7 +41,7 @@ private func conversation(_ mutator: inout Mutator) -> [UInt8] {
                 message = (0..<mutator.below(5)).flatMap { [0x0a, 5, UInt8($0 + 1) << 3 | 2, 3, 0x0a, 1, 97] }
             }
             if mutator.chance(1, in: 3) { mutator.reshape(&message, donor: message) }
-            var body = Array(ByteBuffer(message: message).readableBytesView)
+            var body = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) } + message
             if mutator.chance(1, in: 4) { mutator.reshape(&body, donor: body) }
             next = frame(1, flags: 4, stream: newest, head(&mutator))
             for part in cut(body, &mutator) { next += frame(0, stream: newest, part) }
@@ -72,12 +72,14 @@ private func talk(_ mutator: inout Mutator) throws {
         try gate.accept(channel, on: .grpc), gate: gate, keys: keys, on: loop
     ) { _ in }
     weak let freed = connection
-    try channel.pipeline.syncOperations.addHandlers(
-        WriteCoalescer(), NIOHTTP2Handler(mode: .server, initialSettings: GRPCServerSettings.http2))
     if let handler = connection.take() { try channel.pipeline.syncOperations.addHandler(handler) }
     try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     for chunk in cut(conversation(&mutator), &mutator) where channel.isActive {
         _ = try? channel.writeInbound(ByteBuffer(bytes: chunk))
+        if mutator.chance(1, in: 10) {
+            channel.isWritable.toggle()
+            channel.pipeline.fireChannelWritabilityChanged()
+        }
         if mutator.chance(1, in: 200) { channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain()) }
         if mutator.chance(1, in: 2) { loop.advanceTime(by: .seconds(mutator.chance(1, in: 100) ? 130 : 0)) }
     }

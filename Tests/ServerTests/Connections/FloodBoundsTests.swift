@@ -28,7 +28,7 @@ import Testing
     @Test(arguments: [false, true]) func onlyUnfinishedMessagesCount(isFinished: Bool) throws {
         let call = ServiceCall(path: "/", metadata: [:], bytesMax: 100, on: stranger(1)) {}
         let frames: [[UInt8]] = [[0, 0, 0, 0, 4, 1, 2], isFinished ? [3, 4] : [3]]
-        let held = try frames.map { try call.receive(ByteBuffer(bytes: $0), padding: 0, isLast: false) }
+        let held = try frames.map { frame in try frame.withUnsafeBytes { try call.receive($0) } }
         #expect(held == [2, isFinished ? 0 : 3])
     }
 

@@ -6,8 +6,6 @@ import GRPCCore
 import KeyValue
 import NIOCore
 import NIOEmbedded
-import NIOHPACK
-import NIOHTTP2
 import ServerConfig
 import StrataProtocol
 import SuiteTraits
@@ -35,73 +33,12 @@ private final class LargeValues: PlainKeysOnly {
 }
 
 @Suite(.shared) struct GRPCConnectionTests {
-    /// A ``GRPCConnection`` without the HTTP/2 library: the test sends frames and reports closed streams.
-    private struct Wire {
-        let channel = EmbeddedChannel()
-
-        init() throws {
-            let gate = ConnectionGate()
-            let keys = KeyMethods(
-                layer: RequestLayer { .success(LargeValues()) }, authenticator: .off,
-                operations: KeyOperations(RequestMetrics(), of: .grpc), tracer: nil)
-            try channel.pipeline.syncOperations.addHandler(
-                GRPCConnection(try gate.accept(channel, on: .grpc), gate: gate, keys: keys, on: channel.eventLoop) {
-                    _ in
-                })
-            try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-            #expect(try sent() == ["0 window \(GRPCServerSettings.windowBytes - 65_535)"])
-        }
-
-        func send(_ payload: HTTP2Frame.FramePayload, on stream: Int = 0) throws {
-            try channel.writeInbound(HTTP2Frame(streamID: HTTP2StreamID(stream), payload: payload))
-        }
-
-        func call(
-            _ method: String, on stream: Int, _ bytes: ByteBuffer = ByteBuffer(message: [0x0a, 1, 97]),
-            fields: [(String, String)] = [], isLast: Bool = true
-        ) throws {
-            var headers: HPACKHeaders = [
-                ":method": "POST", ":path": "/strata.v1.\(method)", "content-type": "application/grpc",
-            ]
-            for (name, value) in fields { headers.replaceOrAdd(name: name, value: value) }
-            try send(.headers(.init(headers: headers)), on: stream)
-            try send(.data(.init(data: .byteBuffer(bytes), endStream: isLast)), on: stream)
-        }
-
-        func close(stream: Int) {
-            channel.pipeline.fireUserInboundEventTriggered(
-                StreamClosedEvent(streamID: HTTP2StreamID(stream), reason: nil))
-            channel.embeddedEventLoop.run()
-        }
-
-        func wait(seconds: Int64) { channel.embeddedEventLoop.advanceTime(by: .seconds(seconds)) }
-
-        /// The frames since the last call, each as its stream and its meaning.
-        func sent() throws -> [String] {
-            var lines: [String] = []
-            while let frame = try channel.readOutbound(as: HTTP2Frame.self) {
-                let text =
-                    switch frame.payload {
-                    case .headers(let head):
-                        head.headers.first(name: "grpc-status").map { "status \($0)" } ?? head.headers.first(
-                            name: ":status") ?? ""
-                    case .data: "data"
-                    case .windowUpdate(let bytes): "window \(bytes)"
-                    case .ping(let data, _): "ping \(data.integer)"
-                    case .goAway(let last, let code, _): "goaway \(last == .maxID ? -1 : Int(last)) \(code.networkCode)"
-                    case .rstStream(let code): "reset \(code.networkCode)"
-                    default: "other"
-                    }
-                lines.append("\(Int(frame.streamID)) \(text)")
-            }
-            return lines
-        }
-
-        func finish() throws { _ = try channel.finish(acceptAlreadyClosed: true) }
+    private func connect(window: Int = 1 << 30, acceptsSettings: Bool = true) throws -> GRPCWire {
+        try GRPCWire(RequestLayer { .success(LargeValues()) }, window: window, acceptsSettings: acceptsSettings)
     }
 
     @Test func whatIsNoCallIsRefusedAndTheConnectionLivesOn() throws {
-        let wire = try Wire()
+        let wire = try connect()
         try wire.call("KeyValue/Get", on: 1, fields: [("content-type", "text/html")])
         try wire.call("KeyValue/Get", on: 3, fields: [(":method", "GET")])
         try wire.call("KeyValue/Get", on: 5, fields: [("grpc-encoding", "gzip")])
@@ -117,13 +54,28 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func answersWaitUntilEarlierOnesHaveLeft() throws {
-        let wire = try Wire()
+        let wire = try connect(window: 0)
         for stream in stride(from: 1, to: 200, by: 2) { try wire.call("KeyValue/Get", on: stream) }
-        #expect(try wire.sent().filter { $0.hasSuffix("data") } == ["1 data", "3 data", "5 data", "7 data"])
+        #expect(try wire.sent() == ["1 200", "3 200", "5 200", "7 200"])
         // The client cancels a call that waits; then one answer leaves.
-        wire.close(stream: 9)
-        wire.close(stream: 1)
-        #expect(try wire.sent() == ["11 200", "11 data", "11 status 0"])
+        try wire.cancel(9)
+        try wire.grant(2 << 20, to: 1)
+        #expect(try wire.sent() == ["1 data", "1 status 0", "11 200"])
+        try wire.finish()
+    }
+
+    @Test func nothingIsWrittenWhileTheSocketIsFull() throws {
+        let wire = try connect()
+        wire.channel.isWritable = false
+        for stream in stride(from: 1, to: 20, by: 2) { try wire.call("KeyValue/Get", on: stream) }
+        #expect(try wire.sent().isEmpty)
+        wire.channel.isWritable = true
+        wire.channel.pipeline.fireChannelWritabilityChanged()
+        #expect(try wire.sent().count { $0.hasSuffix("status 0") } == 10)
+        let answer: [UInt8] = try Strata_V1_GetResponse.with { ($0.found, $0.value) = (true, Data(LargeValues.value)) }
+            .serializedBytes()
+        #expect(wire.messages.count == 10 && wire.messages.values.allSatisfy { $0 == [answer] })
+        #expect(wire.longestFrame == GRPCServerSettings.frameBytesMax)
         try wire.finish()
     }
 
@@ -133,37 +85,38 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func aPipelinesValuesAreReadAsEarlierOnesLeave() throws {
-        let wire = try Wire()
+        let wire = try connect(window: 0)
         try wire.call("KeyValue/Pipeline", on: 1, pipeline(6, .get(.with { $0.key = Data([1]) })))
-        #expect(try wire.sent() == ["1 200", "1 data", "1 data", "1 data", "1 data"])
-        wire.channel.embeddedEventLoop.run()
-        #expect(try wire.sent() == ["1 data", "1 data", "1 status 0"])
+        #expect(try wire.sent() == ["1 200"])
+        #expect(wire.connection.session.streams[1].map { $0.unsentBytes >> 20 } == 4)
+        try wire.grant(7 << 20, to: 1)
+        #expect(try wire.sent() == Array(repeating: "1 data", count: 6) + ["1 status 0"])
         try wire.finish()
     }
 
     @Test func pipelinesAreBounded() throws {
-        let (wire, put) = (try Wire(), Strata_V1_PipelineOperation.OneOf_Request.put(.with { $0.key = Data([1]) }))
+        let (wire, put) = (try connect(), Strata_V1_PipelineOperation.OneOf_Request.put(.with { $0.key = Data([1]) }))
         try wire.call("KeyValue/Pipeline", on: 1, pipeline(0, put))
         try wire.call("KeyValue/Pipeline", on: 3, pipeline(129, put))
         #expect(try wire.sent() == ["1 200", "1 status 0", "3 status 3"])
         let full = try pipeline(128, put)
         for stream in stride(from: 5, through: 261, by: 2) { try wire.call("KeyValue/Pipeline", on: stream, full) }
         #expect(try wire.sent() == ["261 status 14"])
-        wire.close(stream: 5)
+        try wire.cancel(5)
         try wire.call("KeyValue/Pipeline", on: 263, full)
         #expect(try wire.sent().isEmpty)
         try wire.finish()
     }
 
     @Test func theServerSaysNothingBeforeTheFirstByte() throws {
-        var first: [UInt8] = []
+        var first: [UInt8?] = []
         let (talker, silent) = (EmbeddedChannel(), EmbeddedChannel())
         for channel in [talker, silent] {
             try channel.pipeline.syncOperations.addHandler(FirstByte { byte, _ in first.append(byte) })
             try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         }
-        for text in ["PR", "I"] { try talker.writeInbound(ByteBuffer(string: text)) }
-        #expect(first == [UInt8(ascii: "P")])
+        for text in ["P", "R", "I"] { try talker.writeInbound(ByteBuffer(string: text)) }
+        #expect(first == [nil])
         #expect(try [talker.readInbound(), talker.readInbound()] == ["PR", "I"].map { ByteBuffer(string: $0) })
         for channel in [talker, silent] { channel.embeddedEventLoop.advanceTime(by: ConnectionLimits.requestTimeMax) }
         #expect(talker.isActive && !silent.isActive)
@@ -171,7 +124,7 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func aClientsDeadlineEndsAWrite() throws {
-        let wire = try Wire()
+        let wire = try connect()
         try wire.call("KeyValue/Put", on: 1, fields: [("grpc-timeout", "1n")])
         wire.wait(seconds: 1)
         #expect(try wire.sent() == ["1 status 4"])
@@ -179,23 +132,22 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func aWindowIsRefilledForALargeMessageButNotForMessagesThatNobodyReads() throws {
-        let (wire, half) = (try Wire(), GRPCServerSettings.windowBytes / 2)
+        let (wire, half) = (try connect(), GRPCServerSettings.windowBytes / 2)
         var large = ByteBuffer(message: [UInt8](repeating: 0, count: 2 * half))
         large.moveWriterIndex(to: half)
         try wire.call("KeyValue/Put", on: 1, large, isLast: false)
         try wire.call(
             "LogBroker/ProduceStream", on: 3, ByteBuffer(message: [UInt8](repeating: 0, count: half)), isLast: false)
-        wire.channel.embeddedEventLoop.run()
-        #expect(try wire.sent() == ["1 window \(half)"])
+        #expect(try wire.sent().filter { !$0.hasPrefix("0 window") } == ["1 window \(half)"])
         try wire.finish()
     }
 
     @Test func aMessageThatNeverEndsIsReset() throws {
-        let wire = try Wire()
+        let wire = try connect()
         try wire.call("KeyValue/Put", on: 1, ByteBuffer(bytes: [0, 0, 0, 1, 0]), isLast: false)
         for _ in 0..<25 {
             #expect(try wire.sent().isEmpty)
-            try wire.send(.data(.init(data: .byteBuffer(ByteBuffer(bytes: [0])))), on: 1)
+            try wire.send(.data, on: 1, [0])
             wire.wait(seconds: 5)
         }
         #expect(try wire.sent() == ["1 reset 8"])
@@ -203,10 +155,10 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func aSilentClientIsPingedThenSentAwayThenClosed() throws {
-        let wire = try Wire()
+        let wire = try connect()
         wire.wait(seconds: 15)
         #expect(try wire.sent() == ["0 ping 1"])
-        try wire.send(.ping(HTTP2PingData(withInteger: 1), ack: true))
+        try wire.answerPing(1)
         wire.wait(seconds: 20)
         #expect(try wire.sent() == ["0 ping 1", "0 goaway -1 0", "0 ping 2"] && wire.channel.isActive)
         wire.wait(seconds: 105)
@@ -215,57 +167,137 @@ private final class LargeValues: PlainKeysOnly {
     }
 
     @Test func tooManyPingsEndTheConnection() throws {
-        let wire = try Wire()
+        let wire = try connect()
         for _ in 0..<10 {
             wire.wait(seconds: 1)
-            try wire.send(.ping(HTTP2PingData(), ack: false))
+            try wire.ping()
         }
-        for _ in 0..<ConnectionControl.pingStrikesMax { try wire.send(.ping(HTTP2PingData(), ack: false)) }
+        for _ in 0..<ConnectionControl.pingStrikesMax { try wire.ping() }
         #expect(try wire.sent().isEmpty)
-        try wire.send(.ping(HTTP2PingData(), ack: false))
+        try wire.ping()
         #expect(try wire.sent() == ["0 goaway 0 11"] && !wire.channel.isActive)
         try wire.finish()
     }
 
     /// Go's client measures the bandwidth with a ping for each round trip.
     @Test func aClientMayPingWhileALongAnswerLeaves() throws {
-        let wire = try Wire()
+        let wire = try connect(window: 0)
+        try wire.call("KeyValue/Get", on: 1)
         for _ in 0..<10 {
-            for window in [0, 65_535] {
-                wire.channel.pipeline.fireUserInboundEventTriggered(
-                    NIOHTTP2WindowUpdatedEvent(
-                        streamID: .rootStream, inboundWindowSize: nil, outboundWindowSize: window))
-            }
-            try wire.send(.ping(HTTP2PingData(), ack: false))
+            try wire.grant(65_535, to: 1)
+            try wire.ping()
         }
-        #expect(try wire.sent().isEmpty && wire.channel.isActive)
+        #expect(try wire.sent() == ["1 200"] && wire.channel.isActive)
         try wire.finish()
     }
 
-    @Test func framesForUnknownStreamsEndTheConnection() throws {
-        let wire = try Wire()
-        for _ in 0...GRPCConnection.strayFramesMax {
-            #expect(wire.channel.isActive)
-            wire.channel.pipeline.fireErrorCaught(NIOHTTP2Errors.noSuchStream(streamID: 99))
+    @Test func dataForAStreamThatWasNeverOpenedEndsTheConnection() throws {
+        let wire = try connect()
+        try wire.send(.data, on: 99, [0])
+        #expect(try wire.sent() == ["0 goaway 0 1"] && !wire.channel.isActive)
+        try wire.finish()
+    }
+
+    @Test func aMalformedFieldEndsOnlyItsCall() throws {
+        let wire = try connect()
+        try wire.call("KeyValue/Get", on: 1, fields: [("x-request-id", "a\r\nb")])
+        // Some of etcd's clients send such an authority.
+        try wire.call("KeyValue/Get", on: 3, fields: [(":authority", "#initially=[127.0.0.1:2379]")])
+        #expect(try wire.sent() == ["1 reset 1", "3 200", "3 data", "3 status 0"])
+        try wire.finish()
+    }
+
+    @Test func aClientThatSendsTooLongAMessageIsAskedToStop() throws {
+        let wire = try connect()
+        try wire.call("KeyValue/Put", on: 1, ByteBuffer(bytes: [0, 127, 0, 0, 0]), isLast: false)
+        #expect(try wire.sent() == ["1 status 8", "1 reset 0"])
+        try wire.finish()
+    }
+
+    enum Flood: CaseIterable {
+        case cancels, provokedResets, continuations, emptyData, settings, priorities, longHeaders, unreadResets
+    }
+
+    @Test(arguments: Flood.allCases) func aFloodEndsTheConnection(_ flood: Flood) throws {
+        // A client that has not accepted the limit on streams gets a reset for each one beyond it.
+        let wire = try connect(acceptsSettings: flood != .unreadResets)
+        try wire.call("KeyValue/Put", on: 1, ByteBuffer(), isLast: false)
+        if flood == .continuations { try wire.send(.headers, on: 3) }
+        wire.channel.isWritable = flood != .unreadResets
+        var count = 0
+        while wire.channel.isActive, count < 10_000 {
+            count += 1
+            let stream = 1 + 2 * count
+            switch flood {
+            case .cancels, .provokedResets:
+                try wire.call("KeyValue/Put", on: stream)
+                // A window can't grow beyond 2 GiB.
+                if flood == .cancels { try wire.cancel(stream) } else { try wire.grant(Int(Int32.max), to: stream) }
+            case .continuations: try wire.send(.continuation, on: 3)
+            case .emptyData: try wire.send(.data, on: 1)
+            case .settings: try wire.send(.settings)
+            case .priorities: try wire.send(.priority, on: stream, [0, 0, 0, 0, 1])
+            case .longHeaders: try wire.call("KeyValue/Put", on: stream, fields: (0..<500).map { ("n\($0)", "v") })
+            case .unreadResets: try wire.call("KeyValue/Put", on: stream, fields: [("a", "\n")])
+            }
         }
-        #expect(!wire.channel.isActive)
+        let allowed =
+            switch flood {
+            case .cancels, .provokedResets: FloodGuard.cancelsMax
+            case .continuations: FloodGuard.continuationsMax
+            // The two SETTINGS of the handshake count.
+            case .emptyData, .settings, .priorities: FloodGuard.emptyFramesMax - 2
+            case .longHeaders: 0
+            case .unreadResets: HTTP2Session.waitingFramesMax
+            }
+        #expect(count <= allowed + 1 && count >= allowed - 1)
+        #expect(try wire.sent().last.map { $0.hasPrefix("0 goaway") && $0.hasSuffix(" 11") } == true)
+        try wire.finish()
+    }
+
+    @Test func cancelsAreForgottenAfterAWhile() throws {
+        let wire = try connect()
+        for call in 0..<3 * FloodGuard.cancelsMax {
+            try wire.call("KeyValue/Put", on: 1 + 2 * call)
+            try wire.cancel(1 + 2 * call)
+            if (call + 1).isMultiple(of: FloodGuard.cancelsMax) { wire.wait(seconds: Int64(FloodGuard.periodSeconds)) }
+        }
+        #expect(wire.channel.isActive)
         try wire.finish()
     }
 
     @Test func aStoppingNodeServesCallsThatWereOnTheirWay() throws {
-        let wire = try Wire()
+        let wire = try connect(window: 0)
         wire.channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain())
         try wire.call("KeyValue/Get", on: 1)
-        try wire.send(.ping(HTTP2PingData(withInteger: 2), ack: true))
-        #expect(try wire.sent() == ["0 goaway -1 0", "0 ping 2", "1 200", "1 data", "1 status 0", "0 goaway 1 0"])
+        try wire.answerPing(2)
+        try wire.call("KeyValue/Get", on: 3)
+        #expect(try wire.sent() == ["0 goaway -1 0", "0 ping 2", "1 200", "0 goaway 1 0"])
         #expect(wire.channel.isActive)
-        wire.close(stream: 1)
-        #expect(!wire.channel.isActive)
+        try wire.grant(2 << 20, to: 1)
+        #expect(try wire.sent() == ["1 data", "1 status 0"] && !wire.channel.isActive)
         try wire.finish()
     }
 
+    @Test func anOutboxIsReadInAnySteps() {
+        let messages: [([UInt8], [UInt8])] = [([1, 2], [3]), ([], []), ([], [4, 5]), ([6], [])]
+        let expected = messages.flatMap { ByteBuffer(message: $0 + $1).readableBytesView }
+        for step in 1...expected.count {
+            var (outbox, output) = (Outbox(), ByteBuffer())
+            for (head, body) in messages { _ = outbox.append(head, body) }
+            var cut = outbox
+            while outbox.byteCount > 0 { outbox.move(min(step, outbox.byteCount), to: &output) }
+            #expect(Array(output.readableBytesView) == expected)
+            // What is kept ends with a message.
+            cut.move(step, to: &output)
+            let dropped = cut.dropWholeMessages()
+            #expect(step + cut.byteCount == [8, 13, 20, 26].first { $0 >= step })
+            #expect(step + cut.byteCount + dropped == expected.count)
+        }
+    }
+
     @Test func aStatusMessageIsAValidField() {
-        let headers = HPACKHeaders().adding(Status(code: .aborted, message: " 100% ü\r\n "))
-        #expect(headers.first(name: "grpc-message") == "%20100%25 %C3%BC%0D%0A%20")
+        let headers = ResponseFields().adding(Status(code: .aborted, message: " 100% ü\r\n "))
+        #expect(headers.fields.first { $0.name == "grpc-message" }?.value == "%20100%25 %C3%BC%0D%0A%20")
     }
 }

@@ -3,7 +3,6 @@
 import Foundation
 import GRPCCore
 import GRPCNIOTransportHTTP2
-import NIOCore
 import StrataProtocol
 import SuiteTraits
 import SwiftProtobuf
@@ -73,7 +72,7 @@ import Testing
             var reader = MessageReader(bytesMax: 100)
             let error = #expect(throws: RPCError.self) {
                 for start in stride(from: 0, to: run.count, by: step) {
-                    try reader.append(ByteBuffer(bytes: run[start..<min(start + step, run.count)]))
+                    try run[start..<min(start + step, run.count)].withUnsafeBytes { try reader.append($0) }
                 }
             }
             #expect(error?.code == .resourceExhausted && error?.message.contains("101 bytes; at most 100") == true)

@@ -1,5 +1,6 @@
 // Permissions as clients of RESP and gRPC meet them, over loopback.
 import AccessControl
+import EtcdFrontEnd
 import Foundation
 import GRPCCore
 import NIOPosix
@@ -19,6 +20,10 @@ import Testing
             for service in file.service where service.name != "Peer" {
                 for method in service.method {
                     let name = "\(file.package).\(service.name)"
+                    if file.package == "etcdserverpb" {
+                        #expect(EtcdMethod.byPath["/\(name)/\(method.name)"] != nil, "its calls check it")
+                        continue
+                    }
                     if service.name == "KeyValue" {
                         #expect(KeyMethod.byPath["/\(name)/\(method.name)"] != nil, "the request layer checks it")
                         continue

@@ -1,107 +1,71 @@
-// The rules for the frames of stream 0: the connection's window, pings in both directions, and the two steps of a
-// graceful end (RFC 9113 §6.8; gRPC's proposals A8 and A9). It sends nothing itself, and reads no clock.
+// The rules for pings in both directions, and for the two steps of a graceful end (RFC 9113 §6.8; gRPC's proposals A8
+// and A9). It sends nothing itself, and reads no clock.
 import NIOCore
-import NIOHTTP2
 import ServerConfig
 
-/// Returns the frames that a connection must send.
+/// Returns what a connection must do.
 struct ConnectionControl {
-    typealias Frame = HTTP2Frame.FramePayload
+    enum Step {
+        case ping(UInt64)
+        /// Tell the client to start no more calls. The ping's answer shows that it has seen this.
+        case announceEnd(ping: UInt64)
+        /// No call starts any more.
+        case goAway
+        case refuseForPings
+        case close
+    }
 
     /// The interval of ``tick()``.
     static let tickSeconds = GRPCServerSettings.keepaliveTimeoutSeconds
     /// Pings that may come too early, between two answers of the server.
     static let pingStrikesMax = 2
-    /// The windows with which every connection begins (RFC 9113 §6.9.2).
-    static let firstWindowBytes = 65_535
 
     private enum Stage {
         case open
         /// The client is told to start no more calls; some may still be on their way.
         case announced
-        /// No call starts after this one.
-        case draining(last: HTTP2StreamID)
-        /// The connection ends at once.
-        case refused
+        case draining
     }
 
-    private static let keepalive = HTTP2PingData(withInteger: 1)
-    private static let farewell = HTTP2PingData(withInteger: 2)
+    private static let keepalive: UInt64 = 1
+    private static let farewell: UInt64 = 2
 
     private var stage = Stage.open
-    private var newestStream = HTTP2StreamID.rootStream
     private var silentSeconds = 0
     private var lastPing: NIODeadline?
     private var pingStrikes = 0
-    /// The window when an update was written. NIOHTTP2 may hold the update back for a while.
-    private var windowAtUpdate: Int?
-    private var clientsWindow = ConnectionControl.firstWindowBytes
-
-    /// Whether the client was told to go away.
-    var isEnding: Bool { if case .open = stage { false } else { true } }
-
-    /// Whether the client has broken a rule, or has been silent for too long.
-    var mustClose: Bool { if case .refused = stage { true } else { false } }
-
-    /// The GOAWAY after which a connection without calls is closed; nil while calls may still arrive.
-    var lastFrame: Frame? {
-        guard case .draining(let last) = stage else { return nil }
-        return .goAway(lastStreamID: last, errorCode: .noError, opaqueData: nil)
-    }
 
     mutating func noteRead() { silentSeconds = 0 }
 
-    mutating func noteStream(_ id: HTTP2StreamID) { newestStream = max(newestStream, id) }
-
+    /// Each part of an answer counts. gRPC's clients ping while a long one arrives.
     mutating func noteAnswer() { (lastPing, pingStrikes) = (nil, 0) }
 
-    /// A window that shrinks shows that a part of an answer has left. gRPC's clients ping while a long one arrives.
-    mutating func noteClientsWindow(_ bytes: Int) {
-        if bytes < clientsWindow { noteAnswer() }
-        clientsWindow = bytes
-    }
-
-    /// The connection's window is refilled as bytes arrive. The windows of the streams bound what is buffered.
-    mutating func noteWindow(_ bytes: Int) -> Frame? {
-        if let before = windowAtUpdate, bytes <= before {
-            windowAtUpdate = bytes
-            return nil
-        }
-        windowAtUpdate = bytes <= GRPCServerSettings.windowBytes / 2 ? bytes : nil
-        return windowAtUpdate.map { .windowUpdate(windowSizeIncrement: GRPCServerSettings.windowBytes - $0) }
-    }
-
-    /// NIOHTTP2 answers the client's pings.
-    mutating func notePing(_ data: HTTP2PingData, isAnswer: Bool, now: NIODeadline) -> Frame? {
+    mutating func notePing(_ data: UInt64, isAnswer: Bool, now: NIODeadline) -> Step? {
         if isAnswer {
-            guard data == Self.farewell, case .announced = stage else { return nil }
-            stage = .draining(last: newestStream)
-            return lastFrame
+            guard data == Self.farewell, stage == .announced else { return nil }
+            stage = .draining
+            return .goAway
         }
         guard let last = lastPing, now - last < .seconds(Int64(GRPCServerSettings.clientPingSecondsMin)) else {
             lastPing = now
             return nil
         }
         pingStrikes += 1
-        guard pingStrikes > Self.pingStrikesMax, !mustClose else { return nil }
-        stage = .refused
-        return .goAway(
-            lastStreamID: newestStream, errorCode: .enhanceYourCalm, opaqueData: ByteBuffer(string: "too_many_pings"))
+        return pingStrikes > Self.pingStrikesMax ? .refuseForPings : nil
     }
 
-    /// The ping's answer shows that the client has seen the GOAWAY.
-    mutating func beginEnding() -> [Frame] {
-        guard case .open = stage else { return [] }
+    mutating func beginEnding() -> Step? {
+        guard stage == .open else { return nil }
         stage = .announced
-        return [.goAway(lastStreamID: .maxID, errorCode: .noError, opaqueData: nil), .ping(Self.farewell, ack: false)]
+        return .announceEnd(ping: Self.farewell)
     }
 
     /// A silent client is pinged, then told to go away, and at last closed.
-    mutating func tick() -> [Frame] {
+    mutating func tick() -> Step? {
         // The first tick after a read may come at once.
         defer { silentSeconds += Self.tickSeconds }
-        if .seconds(Int64(silentSeconds)) >= ConnectionLimits.requestTimeMax { stage = .refused }
+        if .seconds(Int64(silentSeconds)) >= ConnectionLimits.requestTimeMax { return .close }
         if silentSeconds > GRPCServerSettings.keepaliveSeconds { return beginEnding() }
-        return silentSeconds == GRPCServerSettings.keepaliveSeconds ? [.ping(Self.keepalive, ack: false)] : []
+        return silentSeconds == GRPCServerSettings.keepaliveSeconds ? .ping(Self.keepalive) : nil
     }
 }

@@ -3,8 +3,6 @@ import FrontEndKit
 import GRPCCore
 import KeyValue
 import NIOCore
-import NIOHPACK
-import NIOHTTP2
 import NIOPosix
 import StrataProtocol
 
@@ -24,13 +22,12 @@ enum GRPCServerSettings {
     /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset
     /// without metadata for each of a cluster's 10,000 partitions, with the longest topic names.
     static let controlBytesMax = 4 * 1024 * 1024
-    /// The methods that carry values or records.
+    /// The methods that carry records.
     static let bulkPaths: [String] = [
-        Strata_V1_KeyValue.Method.Put.descriptor, Strata_V1_LogBroker.Method.Produce.descriptor,
-        Strata_V1_LogBroker.Method.ProduceStream.descriptor,
+        Strata_V1_LogBroker.Method.Produce.descriptor, Strata_V1_LogBroker.Method.ProduceStream.descriptor,
     ].map { "/" + $0.fullyQualifiedMethod }
     /// The most concurrent calls on one connection; clients queue further calls. The limit must be announced. Otherwise
-    /// clients assume none, and the HTTP/2 library closes the whole connection at the 101st call.
+    /// clients assume none, and nothing bounds the streams of a connection.
     static let callsMax = 1024
     /// The idle time after which the server pings a client, so that streams to dead machines end.
     static let keepaliveSeconds = 10
@@ -42,12 +39,4 @@ enum GRPCServerSettings {
     /// don't queue behind a gRPC client's large batch.
     static let executor = EventLoopExecutor(
         MultiThreadedEventLoopGroup(numberOfThreads: NIOSingletons.groupLoopCountSuggestion))
-
-    /// What the server announces on each connection.
-    static let http2: HTTP2Settings = [
-        HTTP2Setting(parameter: .initialWindowSize, value: windowBytes),
-        HTTP2Setting(parameter: .maxFrameSize, value: frameBytesMax),
-        HTTP2Setting(parameter: .maxHeaderListSize, value: HPACKDecoder.defaultMaxHeaderListSize),
-        HTTP2Setting(parameter: .maxConcurrentStreams, value: callsMax),
-    ]
 }

@@ -1,14 +1,14 @@
 // The transport under grpc-swift's server: listens, builds each connection's pipeline, and runs the services' calls.
 //
-//   socket - the gate's handlers - ConnectionMeter - WriteCoalescer - NIOHTTP2Handler - GRPCConnection
+//   socket - the gate's handlers - ConnectionMeter - GRPCConnection
 //
-// ``FirstByte`` stands in the place of the last three until the client has sent something. That byte may give
+// ``FirstByte`` stands in the place of the last until the client has sent something. That byte may give
 // the connection to another protocol.
 import Cluster
+import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
 import NIOCore
-import NIOHTTP2
 import NIOPosix
 import ServerConfig
 import Synchronization
@@ -34,11 +34,11 @@ final class GRPCTransport: ServerTransport {
     ///   - diagnostics: told when connections can't be accepted.
     ///   - metrics: counts the connections and their bytes.
     ///   - gate: limits the connections, and gives them TLS.
-    ///   - other: the protocol that shares the port, if any.
+    ///   - others: the protocols that share the port.
     /// - Throws: `CommandError` with a sentence that names the address.
     init(
-        address: ListenAddress, keys: KeyMethods, diagnostics: Diagnostics, metrics: ConnectionMetrics,
-        gate: ConnectionGate, other: (any SharedPortProtocol)?
+        address: ListenAddress, keys: KeyMethods, etcd: EtcdService?, diagnostics: Diagnostics,
+        metrics: ConnectionMetrics, gate: ConnectionGate, others: [any SharedPortProtocol]
     ) async throws {
         let (open, calls) = (OpenConnections(), AsyncStream<ServiceCall>.makeStream())
         let bootstrap = ServerBootstrap(group: GRPCServerSettings.executor.group)
@@ -51,14 +51,14 @@ final class GRPCTransport: ServerTransport {
                     try ConnectionMeter.install(on: channel, metrics)
                     let accepted = try gate.accept(channel, on: .grpc)
                     let firstByte = FirstByte { byte, pipeline in
-                        if let other, other.claims(firstByte: byte) {
+                        if let byte, let other = others.first(where: { $0.claims(firstByte: byte) }) {
                             return try other.serve(accepted, on: channel, executor: GRPCServerSettings.executor)
                         }
-                        let connection = GRPCConnection(accepted, gate: gate, keys: keys, on: channel.eventLoop) {
-                            calls.continuation.yield($0)
-                        }
-                        let http2 = NIOHTTP2Handler(mode: .server, initialSettings: GRPCServerSettings.http2)
-                        try pipeline.addHandlers(WriteCoalescer(), http2, connection)
+                        let connection = GRPCConnection(
+                            accepted, gate: gate, keys: keys, etcd: etcd, on: channel.eventLoop
+                        ) { calls.continuation.yield($0) }
+                        try pipeline.addHandler(connection)
+                        keys.authenticator.admitByCertificate(accepted)
                     }
                     try channel.pipeline.syncOperations.addHandler(firstByte)
                     open.add(channel)

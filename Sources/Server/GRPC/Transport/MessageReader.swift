@@ -23,14 +23,14 @@ struct MessageReader {
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
     var isInMessage: Bool { prefixSeen > 0 }
+    var hasMessage: Bool { !whole.isEmpty }
     var unfinishedBytes: Int { partial.count }
     var bufferedBytes: Int { wholeBytes + partial.count }
 
-    /// Adds a frame. After a failure the reader must not be used again.
-    mutating func append(_ frame: ByteBuffer, padding: Int = 0) throws(RPCError) {
-        owedBytes += frame.readableBytes + padding
-        // The bytes are copied before the closure ends.
-        if let failure = frame.withUnsafeReadableBytes({ read($0) }) { throw failure }
+    /// Copies a frame, or a part of one. After a failure the reader must not be used again.
+    mutating func append(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
+        owedBytes += bytes.count
+        if let failure = read(bytes) { throw failure }
     }
 
     mutating func next() -> [UInt8]? {
@@ -39,7 +39,7 @@ struct MessageReader {
         return message
     }
 
-    /// The increment of a WINDOW_UPDATE, if one is due.
+    /// The bytes to give back to the stream's window, if enough are due.
     /// - Parameter isAwaited: the call waits for a message, which may be larger than the window.
     mutating func drainCredit(isAwaited: Bool) -> Int? {
         let credit = isAwaited ? owedBytes : owedBytes - bufferedBytes
@@ -83,15 +83,5 @@ struct MessageReader {
             code: .resourceExhausted,
             message: "the message has \(length) bytes; at most \(bytesMax) are allowed, send smaller ones",
             metadata: [StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorMessageTooLarge.rawValue)"])
-    }
-}
-
-extension ByteBuffer {
-    /// A message with its prefix.
-    init(message: [UInt8]) {
-        self = ByteBufferAllocator().buffer(capacity: MessageReader.prefixBytes + message.count)
-        writeMultipleIntegers(UInt8(0), UInt32(message.count))
-        // The bytes are copied before the closure ends.
-        message.withUnsafeBytes { _ = writeBytes($0) }
     }
 }

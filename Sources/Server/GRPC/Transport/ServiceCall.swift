@@ -2,7 +2,6 @@
 // Both directions are bounded: messages in by the stream's window, messages out by `unsentBytesMax`.
 import FrontEndKit
 import GRPCCore
-import NIOCore
 import Synchronization
 
 /// A call that grpc-swift routes to a service.
@@ -10,15 +9,14 @@ final class ServiceCall: Sendable {
     /// What the connection must send.
     enum Output: Sendable {
         case headers(Metadata)
-        /// With its prefix.
-        case message(ByteBuffer)
+        case message([UInt8])
         case status(Status, Metadata)
         case credit(Int)
         /// Resets the stream, unless it has a status.
         case end
     }
 
-    /// A writer waits while the socket has not accepted this much of its call's messages.
+    /// A writer waits while this much of its call's messages has not left for the socket.
     static let unsentBytesMax = 64 * 1024
 
     private typealias Part = RPCRequestPart<[UInt8]>
@@ -109,17 +107,24 @@ final class ServiceCall: Sendable {
 
 extension ServiceCall {
     /// - Returns: the bytes of the message that is not complete yet.
-    func receive(_ frame: ByteBuffer, padding: Int, isLast: Bool) throws(RPCError) -> Int {
+    func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) -> Int {
         try change { state -> Result<Int, RPCError> in
             do throws(RPCError) {
-                try state.messages.append(frame, padding: padding)
-                if isLast, state.messages.isInMessage { throw MessageReader.cutShort }
-                if isLast { state.end = .success(()) }
+                try state.messages.append(bytes)
                 return .success(state.messages.unfinishedBytes)
             } catch {
                 return .failure(error)
             }
         }.get()
+    }
+
+    /// The client has sent its last byte.
+    func endInput() throws(RPCError) {
+        let isCutShort: Bool = change { state in
+            if !state.messages.isInMessage { state.end = .success(()) }
+            return state.messages.isInMessage
+        }
+        if isCutShort { throw MessageReader.cutShort }
     }
 
     /// The number of the message whose rest the service waits for.
@@ -129,7 +134,7 @@ extension ServiceCall {
 
     func drainOutput() -> [Output] { state.withLock { exchange(&$0.outbox, with: []) } }
 
-    /// The socket has accepted a message, or never will.
+    /// Bytes of the call's messages have left for the socket.
     func noteSent(bytes: Int) { change { $0.unsentBytes -= bytes } }
 
     /// Asks the service to end. It may still answer.
@@ -207,7 +212,7 @@ extension ServiceCall {
         case .metadata(let metadata): output = .headers(metadata)
         case .status(let status, let metadata): output = .status(status, metadata)
         case .message(let message):
-            output = .message(ByteBuffer(message: message))
+            output = .message(message)
             bytes = MessageReader.prefixBytes + message.count
         }
         let unsent: Int? = change { state in

@@ -1,0 +1,436 @@
+// The server's side of one HTTP/2 connection, on libnghttp2: bytes in, events of streams out, and the reverse. It knows
+// no socket and no clock. Every pointer that crosses into the library, or out of it, is used during that call only,
+// unless a comment says otherwise.
+//
+// The library may be given frames to send inside its callbacks, but must not be asked to read or to write there.
+import CNghttp2
+import NIOCore
+
+/// Is told what a session reads and writes, inside `receive` and `drainFrames`.
+protocol HTTP2SessionDelegate: AnyObject {
+    func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock)
+    /// A part of a DATA frame.
+    func streamReceived(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream)
+    /// A DATA frame is complete, or the request has ended.
+    func frameEnded(on stream: HTTP2Stream)
+    /// Bytes have left the stream's outbox for the socket.
+    func streamSent(bytes: Int, on stream: HTTP2Stream)
+    /// What its outbox still holds is never sent.
+    func streamClosed(_ stream: HTTP2Stream)
+    /// The library answers the client's pings.
+    func pingReceived(_ data: UInt64, isAnswer: Bool)
+}
+
+/// One request and its answer.
+final class HTTP2Stream {
+    let id: Int32
+    /// The delegate's own.
+    var call: CallState = CallState()
+    /// Whether the client's cancelling counts against ``FloodGuard/cheapCancelsMax``, and only until the first answer.
+    var isCheapToCancel: Bool = false
+    fileprivate(set) var isInputOpen: Bool = true
+    fileprivate(set) var hasSentHeaders: Bool = false
+
+    fileprivate var outbox: Outbox = Outbox()
+    /// They wait until the outbox is empty.
+    fileprivate var trailers: HTTP2Session.Trailers?
+    /// The library has found the outbox empty, and does not look again by itself.
+    fileprivate var isDeferred: Bool = false
+    fileprivate var stopsInputAtEnd: Bool = false
+    fileprivate var hasSentData: Bool = false
+    /// The server has sent its last frame, or has reset the stream.
+    fileprivate var hasEnded: Bool = false
+
+    fileprivate init(id: Int32) { self.id = id }
+
+    var unsentBytes: Int { outbox.byteCount }
+}
+
+/// The error codes that the server sends (RFC 9113 §7).
+enum HTTP2Code: UInt32 {
+    case noError = 0, protocolError = 1, internalError = 2, refusedStream = 7, cancel = 8, enhanceYourCalm = 11
+}
+
+/// A connection's frames, header tables and windows. It lives on the connection's event loop.
+final class HTTP2Session {
+    /// Frames other than DATA that may wait for the socket: four for each call, and answers to pings and settings.
+    static let waitingFramesMax: Int = 8 * GRPCServerSettings.callsMax
+    /// ``drainFrames(for:)`` returns once it has this much.
+    private static let batchBytes: Int = 128 * 1024
+
+    fileprivate enum Trailers {
+        case success
+        case fields(ResponseFields)
+    }
+
+    private(set) var streams: [Int32: HTTP2Stream] = [:]
+    /// The last stream that the delegate was given.
+    private(set) var newestStream: Int32 = 0
+    /// Whether the connection must be closed at once, after one more ``drainFrames(for:)``.
+    private(set) var isRefused: Bool = false
+
+    private var session: OpaquePointer?
+    /// Set while the library runs.
+    private var delegate: (any HTTP2SessionDelegate)?
+    private var headers: HeaderBlock = HeaderBlock()
+    private var floods: FloodGuard = FloodGuard()
+    private var output: ByteBuffer = ByteBuffer()
+    /// The sum of all outboxes.
+    private var unsentBytes: Int = 0
+    /// The GOAWAY of a refused connection. The library can't write it, as it must not run after a failure.
+    private var refusal: ByteBuffer?
+    private var pingAfterGoAway: UInt64?
+    private var acceptsStreams: Bool = true
+
+    /// Queues the server's settings and the connection's window.
+    init() {
+        // The library calls back only inside this object's methods, and is deleted with it.
+        let this: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
+        let result: Int32 = nghttp2_session_server_new2(&session, Self.callbacks, this, Self.options)
+        precondition(result == 0, "no memory for an HTTP/2 session")
+        let settings: [nghttp2_settings_entry] = [
+            (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPCServerSettings.windowBytes),
+            (NGHTTP2_SETTINGS_MAX_FRAME_SIZE, GRPCServerSettings.frameBytesMax),
+            (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HeaderBlock.bytesMax),
+            (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPCServerSettings.callsMax),
+        ].map { nghttp2_settings_entry(settings_id: Int32($0.0.rawValue), value: UInt32($0.1)) }
+        check(nghttp2_submit_settings(session, 0, settings, settings.count))
+        check(nghttp2_session_set_local_window_size(session, 0, 0, Int32(GRPCServerSettings.windowBytes)))
+    }
+
+    deinit { nghttp2_session_del(session) }
+
+    /// Whether the caller is inside `receive` or `drainFrames`. Neither may be called then.
+    var isRunning: Bool { delegate != nil }
+
+    /// Whether the last frame is written: after a GOAWAY and the last stream, or after an error of the protocol.
+    var isOver: Bool {
+        !isRefused && nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
+    }
+
+    func receive(_ bytes: ByteBuffer, for delegate: any HTTP2SessionDelegate) {
+        guard !isRefused else { return }
+        self.delegate = delegate
+        let result: Int = bytes.withUnsafeReadableBytes {
+            nghttp2_session_mem_recv(session, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), $0.count)
+        }
+        self.delegate = nil
+        if result < 0 {
+            refuse(result == Int(NGHTTP2_ERR_BAD_CLIENT_MAGIC.rawValue) ? .protocolError : .enhanceYourCalm)
+        } else if nghttp2_session_get_outbound_queue_size(session) > Self.waitingFramesMax {
+            refuse(.enhanceYourCalm, "too_many_unread_frames")
+        }
+    }
+
+    /// The next bytes for the socket; nil if there are none, or if the client's windows are used up.
+    func drainFrames(for delegate: any HTTP2SessionDelegate) -> ByteBuffer? {
+        guard !isRefused else { return refusal.take() }
+        guard nghttp2_session_want_write(session) != 0 else { return nil }
+        self.delegate = delegate
+        output = ByteBufferAllocator().buffer(capacity: min(unsentBytes, Self.batchBytes) + 512)
+        while output.readableBytes < Self.batchBytes, !isRefused {
+            var frame: UnsafePointer<UInt8>?
+            let count: Int = nghttp2_session_mem_send(session, &frame)
+            if count < 0 { refuse(.internalError) }
+            guard count > 0 else { break }
+            output.writeBytes(UnsafeRawBufferPointer(start: frame, count: count))
+        }
+        self.delegate = nil
+        let frames: ByteBuffer = exchange(&output, with: ByteBuffer())
+        return frames.readableBytes > 0 ? frames : refusal.take()
+    }
+
+    func advance(seconds: Int) { floods.advance(seconds: seconds) }
+
+    /// Ends the session without a frame, because its socket is closed.
+    /// - Returns: the streams that were open.
+    func close() -> [HTTP2Stream] {
+        (isRefused, refusal) = (true, nil)
+        let open: [HTTP2Stream] = Array(exchange(&streams, with: [:]).values)
+        for stream in open { stream.outbox = Outbox() }
+        return open
+    }
+
+    /// The library refuses a frame only if it has no memory, or if the frame's stream has ended.
+    private func check(_ result: Int32) {
+        if result < NGHTTP2_ERR_FATAL.rawValue { refuse(.internalError) }
+    }
+}
+
+// MARK: - Frames of the connection
+
+extension HTTP2Session {
+    func ping(_ data: UInt64) {
+        withUnsafeBytes(of: data.bigEndian) {
+            check(nghttp2_submit_ping(session, 0, $0.baseAddress?.assumingMemoryBound(to: UInt8.self)))
+        }
+    }
+
+    /// Tells the client to start no more calls, and then pings it. The library would send the ping first.
+    func announceEnd(thenPing data: UInt64) {
+        pingAfterGoAway = data
+        check(nghttp2_submit_shutdown_notice(session))
+    }
+
+    /// Tells the client which streams are served. The session is over when they have ended.
+    func goAway() {
+        acceptsStreams = false
+        check(nghttp2_submit_goaway(session, 0, newestStream, HTTP2Code.noError.rawValue, nil, 0))
+    }
+
+    /// Reads nothing more, and sends only a GOAWAY.
+    func refuse(_ code: HTTP2Code, _ reason: String = "") {
+        guard !exchange(&isRefused, with: true) else { return }
+        var frame: ByteBuffer = ByteBuffer()
+        let lengthAndType: UInt32 = UInt32(8 + reason.utf8.count) << 8 | NGHTTP2_GOAWAY.rawValue
+        frame.writeMultipleIntegers(lengthAndType, UInt8(0), UInt32(0), newestStream, code.rawValue)
+        frame.writeString(reason)
+        refusal = frame
+    }
+}
+
+// MARK: - Frames of a stream
+
+extension HTTP2Session {
+    /// Begins the answer, unless that is done.
+    /// - Parameter fields: nil for ``ResponseFields/response``.
+    func respond(on stream: HTTP2Stream, with fields: ResponseFields? = nil) {
+        guard !exchange(&stream.hasSentHeaders, with: true) else { return }
+        var provider: nghttp2_data_provider = nghttp2_data_provider()
+        provider.read_callback = { _, id, _, length, flags, _, this in
+            owner(this).measureData(of: id, atMost: length, flags: flags)
+        }
+        if let fields {
+            fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, &provider)) }
+        } else {
+            let pairs: UnsafeBufferPointer<nghttp2_nv> = Self.responsePairs
+            check(nghttp2_submit_response(session, stream.id, pairs.baseAddress, pairs.count, &provider))
+        }
+    }
+
+    /// Queues one message, which is `head` followed by `body`.
+    /// - Returns: the bytes that were queued.
+    @discardableResult
+    func send(_ head: [UInt8], _ body: [UInt8] = [], on stream: HTTP2Stream) -> Int {
+        respond(on: stream)
+        let bytes: Int = stream.outbox.append(head, body)
+        unsentBytes += bytes
+        if exchange(&stream.isDeferred, with: false) { check(nghttp2_session_resume_data(session, stream.id)) }
+        return bytes
+    }
+
+    /// Ends the answer with the status OK, after its messages.
+    func succeed(_ stream: HTTP2Stream) {
+        respond(on: stream)
+        submitWhenSent(.success, on: stream)
+    }
+
+    /// Ends the answer after its messages. The fields are all of it if it has not begun.
+    /// - Parameter stopsInput: a client that still sends is then asked to stop (RFC 9113 §8.1).
+    func finish(_ stream: HTTP2Stream, with fields: ResponseFields, stopsInput: Bool = false) {
+        stream.stopsInputAtEnd = stopsInput
+        guard !exchange(&stream.hasSentHeaders, with: true) else { return submitWhenSent(.fields(fields), on: stream) }
+        fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, nil)) }
+    }
+
+    /// Drops the queued messages of which the client has seen nothing.
+    /// - Returns: their bytes.
+    func dropMessages(of stream: HTTP2Stream) -> Int {
+        let bytes: Int = stream.outbox.dropWholeMessages()
+        unsentBytes -= bytes
+        return bytes
+    }
+
+    func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
+        stream.hasEnded = true
+        check(nghttp2_submit_rst_stream(session, 0, stream.id, code.rawValue))
+    }
+
+    /// Gives received bytes back to the stream's window. The client is told once they add up to half of it.
+    func credit(_ bytes: Int, to stream: HTTP2Stream) {
+        if stream.isInputOpen { check(nghttp2_session_consume_stream(session, stream.id, bytes)) }
+    }
+
+    /// The library sends header fields ahead of all DATA that waits.
+    private func submitWhenSent(_ trailers: Trailers, on stream: HTTP2Stream) {
+        if stream.outbox.byteCount == 0 { submit(trailers, on: stream) } else { stream.trailers = trailers }
+    }
+
+    private func submit(_ trailers: Trailers, on stream: HTTP2Stream) {
+        switch trailers {
+        case .success:
+            check(nghttp2_submit_trailer(session, stream.id, Self.successPairs.baseAddress, Self.successPairs.count))
+        case .fields(let fields): fields.withPairs { check(nghttp2_submit_trailer(session, stream.id, $0, $1)) }
+        }
+    }
+
+    // These are never changed and never freed, so all threads may read them.
+    nonisolated(unsafe) private static let responsePairs: UnsafeBufferPointer<nghttp2_nv> =
+        ResponseFields.response.lastingPairs()
+    nonisolated(unsafe) private static let successPairs: UnsafeBufferPointer<nghttp2_nv> =
+        ResponseFields.success.lastingPairs()
+}
+
+// MARK: - The library's callbacks
+
+/// The session whose library calls back. See ``HTTP2Session/init()``.
+private func owner(_ pointer: UnsafeMutableRawPointer?) -> HTTP2Session {
+    Unmanaged<HTTP2Session>.fromOpaque(pointer.unsafelyUnwrapped).takeUnretainedValue()
+}
+
+extension HTTP2Session {
+    // The library copies both into each session. They are never changed and never freed.
+    nonisolated(unsafe) private static let options: OpaquePointer? = makeOptions()
+    nonisolated(unsafe) private static let callbacks: OpaquePointer? = makeCallbacks()
+
+    private static func makeOptions() -> OpaquePointer? {
+        var options: OpaquePointer?
+        let result: Int32 = nghttp2_option_new(&options)
+        precondition(result == 0, "no memory for HTTP/2's options")
+        nghttp2_option_set_no_auto_window_update(options, 1)
+        nghttp2_option_set_no_closed_streams(options, 1)
+        // Its rules for HTTP refuse the `:authority` that some of etcd's clients send, and calls without one.
+        nghttp2_option_set_no_http_messaging(options, 1)
+        strata_nghttp2_lift_reset_limit(options)
+        return options
+    }
+
+    private static func makeCallbacks() -> OpaquePointer? {
+        var table: OpaquePointer?
+        let result: Int32 = nghttp2_session_callbacks_new(&table)
+        precondition(result == 0, "no memory for HTTP/2's callbacks")
+        nghttp2_session_callbacks_set_on_begin_frame_callback(table) { _, head, this in
+            owner(this).run { if let head { $0.beginFrame(head.pointee) } }
+        }
+        nghttp2_session_callbacks_set_on_begin_headers_callback(table) { _, _, this in
+            owner(this).run { $0.headers.clear() }
+        }
+        nghttp2_session_callbacks_set_on_header_callback(table) { _, _, name, nameBytes, value, valueBytes, _, this in
+            owner(this).run {
+                $0.addField(
+                    UnsafeBufferPointer(start: name, count: nameBytes),
+                    UnsafeBufferPointer(start: value, count: valueBytes))
+            }
+        }
+        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(table) { _, _, id, bytes, count, this in
+            owner(this).run { $0.receiveData(UnsafeRawBufferPointer(start: bytes, count: count), on: id) }
+        }
+        nghttp2_session_callbacks_set_on_frame_recv_callback(table) { _, frame, this in
+            owner(this).run { if let frame { $0.endFrame(frame) } }
+        }
+        // Without it, a DATA frame has at most 16 KiB. The library lowers the result to what the client allows.
+        nghttp2_session_callbacks_set_data_source_read_length_callback(table) { _, _, _, _, _, _, _ in
+            GRPCServerSettings.frameBytesMax
+        }
+        nghttp2_session_callbacks_set_send_data_callback(table) { _, frame, head, count, _, this in
+            owner(this).writeData(count, of: frame?.pointee.hd.stream_id ?? 0, after: head)
+        }
+        nghttp2_session_callbacks_set_on_frame_send_callback(table) { _, frame, this in
+            owner(this).run { if let frame { $0.noteSent(frame.pointee.hd) } }
+        }
+        nghttp2_session_callbacks_set_on_frame_not_send_callback(table) { _, frame, error, this in
+            owner(this).run { if let frame { $0.noteUnsent(frame.pointee.hd, because: error) } }
+        }
+        nghttp2_session_callbacks_set_on_stream_close_callback(table) { _, id, _, this in
+            owner(this).run { $0.closeStream(id) }
+        }
+        return table
+    }
+
+    /// Stops the library once the connection is refused.
+    @inline(__always)  // no closure is made for a callback
+    private func run(_ body: (HTTP2Session) -> Void) -> Int32 {
+        if !isRefused { body(self) }
+        return isRefused ? NGHTTP2_ERR_CALLBACK_FAILURE.rawValue : 0
+    }
+
+    private func beginFrame(_ head: nghttp2_frame_hd) {
+        if !floods.allowsFrame(head) { refuse(.enhanceYourCalm, "too_many_empty_frames") }
+    }
+
+    private func addField(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
+        if !headers.append(name: name, value: value) { refuse(.enhanceYourCalm, "header_list_too_large") }
+    }
+
+    /// The connection's window is refilled as bytes arrive. The windows of the streams bound what is buffered.
+    private func receiveData(_ bytes: UnsafeRawBufferPointer, on id: Int32) {
+        check(nghttp2_session_consume_connection(session, bytes.count))
+        if let stream: HTTP2Stream = streams[id] { delegate?.streamReceived(bytes, on: stream) }
+    }
+
+    private func endFrame(_ frame: UnsafePointer<nghttp2_frame>) {
+        let head: nghttp2_frame_hd = frame.pointee.hd
+        switch UInt32(head.type) {
+        case NGHTTP2_HEADERS.rawValue:
+            if frame.pointee.headers.cat == NGHTTP2_HCAT_REQUEST { openStream(head.stream_id) }
+            if head.endsStream { fallthrough }
+        case NGHTTP2_DATA.rawValue:
+            guard let stream: HTTP2Stream = streams[head.stream_id] else { return }
+            stream.isInputOpen = !head.endsStream
+            delegate?.frameEnded(on: stream)
+        case NGHTTP2_PING.rawValue:
+            let data: UInt64 = withUnsafeBytes(of: frame.pointee.ping.opaque_data) { $0.loadUnaligned(as: UInt64.self) }
+            delegate?.pingReceived(data.bigEndian, isAnswer: UInt32(head.flags) & NGHTTP2_FLAG_ACK.rawValue != 0)
+        default: break
+        }
+    }
+
+    private func openStream(_ id: Int32) {
+        // The library accepts streams until the GOAWAY has left, and then tells the client that they were not served.
+        guard acceptsStreams, !headers.isMalformed else {
+            let code: HTTP2Code = acceptsStreams ? .protocolError : .refusedStream
+            return check(nghttp2_submit_rst_stream(session, 0, id, code.rawValue))
+        }
+        let stream: HTTP2Stream = HTTP2Stream(id: id)
+        (streams[id], newestStream) = (stream, id)
+        delegate?.streamOpened(stream, with: headers)
+    }
+
+    /// Says how long the stream's next DATA frame is. ``writeData(_:of:after:)`` follows at once.
+    private func measureData(of id: Int32, atMost length: Int, flags: UnsafeMutablePointer<UInt32>?) -> Int {
+        guard let stream: HTTP2Stream = streams[id], stream.outbox.byteCount > 0 else {
+            streams[id]?.isDeferred = true
+            return Int(NGHTTP2_ERR_DEFERRED.rawValue)
+        }
+        flags?.pointee |= NGHTTP2_DATA_FLAG_NO_COPY.rawValue
+        if stream.outbox.byteCount <= length, let trailers: Trailers = stream.trailers.take() {
+            flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue | NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue
+            submit(trailers, on: stream)
+        }
+        return min(length, stream.outbox.byteCount)
+    }
+
+    /// - Parameter head: the nine bytes with which a frame begins.
+    private func writeData(_ count: Int, of id: Int32, after head: UnsafePointer<UInt8>?) -> Int32 {
+        guard let stream: HTTP2Stream = streams[id] else { return NGHTTP2_ERR_CALLBACK_FAILURE.rawValue }
+        output.writeBytes(UnsafeRawBufferPointer(start: head, count: 9))
+        stream.outbox.move(count, to: &output)
+        stream.hasSentData = true
+        unsentBytes -= count
+        delegate?.streamSent(bytes: count, on: stream)
+        return output.readableBytes < Self.batchBytes ? 0 : NGHTTP2_ERR_PAUSE.rawValue
+    }
+
+    private func noteSent(_ head: nghttp2_frame_hd) {
+        if UInt32(head.type) == NGHTTP2_GOAWAY.rawValue, let data: UInt64 = pingAfterGoAway.take() { ping(data) }
+        guard UInt32(head.type) == NGHTTP2_HEADERS.rawValue, head.endsStream,
+            let stream: HTTP2Stream = streams[head.stream_id]
+        else { return }
+        stream.hasEnded = true
+        if stream.stopsInputAtEnd, stream.isInputOpen { reset(stream, .noError) }
+    }
+
+    /// The library drops header fields of more than 64 KiB. The client would wait for them for ever.
+    private func noteUnsent(_ head: nghttp2_frame_hd, because error: Int32) {
+        guard error == NGHTTP2_ERR_FRAME_SIZE_ERROR.rawValue, let stream = streams[head.stream_id] else { return }
+        reset(stream, .internalError)
+    }
+
+    private func closeStream(_ id: Int32) {
+        guard let stream: HTTP2Stream = streams.removeValue(forKey: id) else { return }
+        unsentBytes -= stream.outbox.byteCount
+        delegate?.streamClosed(stream)
+        if stream.hasEnded || (stream.isCheapToCancel && stream.hasSentData) { return }
+        if !floods.allowsCancel(isCheap: stream.isCheapToCancel) { refuse(.enhanceYourCalm, "too_many_resets") }
+    }
+}

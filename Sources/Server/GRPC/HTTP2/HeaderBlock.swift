@@ -1,0 +1,65 @@
+// The header fields of the request that a connection is reading, as bytes. One block serves all requests of its
+// connection, so a call whose fields nobody needs as text allocates nothing for them.
+import CNghttp2
+import Glibc
+
+/// The decoded fields of one HEADERS frame and its continuations.
+struct HeaderBlock {
+    /// SETTINGS_MAX_HEADER_LIST_SIZE, for which each field counts 32 bytes more (RFC 9113 §6.5.2).
+    static let bytesMax: Int = 16 * 1024
+
+    private var bytes: [UInt8] = []
+    private var lengths: [(name: Int, value: Int)] = []
+    /// Whether a field has a character that RFC 9113 §8.2.1 forbids.
+    private(set) var isMalformed: Bool = false
+
+    mutating func clear() {
+        bytes.removeAll(keepingCapacity: true)
+        lengths.removeAll(keepingCapacity: true)
+        isMalformed = false
+    }
+
+    /// Copies a field; false if the block would be too large.
+    mutating func append(name: UnsafeBufferPointer<UInt8>, value: UnsafeBufferPointer<UInt8>) -> Bool {
+        guard bytes.count + name.count + value.count + 32 * (lengths.count + 1) <= Self.bytesMax else { return false }
+        if nghttp2_check_header_name(name.baseAddress, name.count) == 0
+            || nghttp2_check_header_value(value.baseAddress, value.count) == 0
+        {
+            isMalformed = true
+        }
+        bytes.append(contentsOf: name)
+        bytes.append(contentsOf: value)
+        lengths.append((name.count, value.count))
+        return true
+    }
+
+    /// The bytes are valid only during `body`.
+    func forEach(_ body: (_ name: FieldBytes, _ value: FieldBytes) -> Void) {
+        bytes.withUnsafeBufferPointer { all in
+            var start: Int = 0
+            for length in lengths {
+                let (middle, end): (Int, Int) = (start + length.name, start + length.name + length.value)
+                body(
+                    FieldBytes(bytes: UnsafeBufferPointer(rebasing: all[start..<middle])),
+                    FieldBytes(bytes: UnsafeBufferPointer(rebasing: all[middle..<end])))
+                start = end
+            }
+        }
+    }
+}
+
+/// The name or the value of a field, during ``HeaderBlock/forEach(_:)``.
+struct FieldBytes {
+    let bytes: UnsafeBufferPointer<UInt8>
+
+    var text: String { String(decoding: bytes, as: UTF8.self) }
+
+    @inline(__always)  // the literal's length is then a constant
+    func equals(_ literal: StaticString) -> Bool { bytes.count == literal.utf8CodeUnitCount && starts(with: literal) }
+
+    @inline(__always)
+    func starts(with literal: StaticString) -> Bool {
+        guard let start = bytes.baseAddress, bytes.count >= literal.utf8CodeUnitCount else { return false }
+        return memcmp(start, literal.utf8Start, literal.utf8CodeUnitCount) == 0
+    }
+}

@@ -1,0 +1,69 @@
+// The messages of one stream that wait for the client's window or for the socket. They stay in the arrays that they
+// came in, which many streams may share, and are copied once: into the bytes for the socket.
+import NIOCore
+
+/// A queue of gRPC messages that is read as bytes, with each message's prefix.
+struct Outbox {
+    private struct Message {
+        let head: [UInt8]
+        let body: [UInt8]
+
+        var byteCount: Int { MessageReader.prefixBytes + head.count + body.count }
+    }
+
+    /// It stands outside the arrays, so that a call with one answer allocates nothing here.
+    private var first: Message?
+    private var writtenOfFirst: Int = 0
+    /// The messages after the first: `older` from its end, then `newer` from its start.
+    private var older: [Message] = []
+    private var newer: [Message] = []
+    private(set) var byteCount: Int = 0
+
+    /// - Returns: the bytes that were added.
+    mutating func append(_ head: [UInt8], _ body: [UInt8]) -> Int {
+        let message: Message = Message(head: head, body: body)
+        if first == nil { first = message } else { newer.append(message) }
+        byteCount += message.byteCount
+        return message.byteCount
+    }
+
+    /// Moves the oldest bytes, at most ``byteCount``.
+    mutating func move(_ count: Int, to output: inout ByteBuffer) {
+        var left: Int = count
+        byteCount -= count
+        while left > 0, let message: Message = first {
+            let part: Range<Int> = writtenOfFirst..<min(message.byteCount, writtenOfFirst + left)
+            let prefixBytes: Int = MessageReader.prefixBytes
+            // The bytes are copied before each closure ends.
+            withUnsafeBytes(of: (UInt64(message.byteCount - prefixBytes) << 24).bigEndian) {
+                Self.copy(part, of: UnsafeRawBufferPointer(rebasing: $0[..<prefixBytes]), at: 0, to: &output)
+            }
+            message.head.withUnsafeBytes { Self.copy(part, of: $0, at: prefixBytes, to: &output) }
+            message.body.withUnsafeBytes { Self.copy(part, of: $0, at: prefixBytes + message.head.count, to: &output) }
+            (left, writtenOfFirst) = (left - part.count, part.upperBound)
+            guard writtenOfFirst == message.byteCount else { return }
+            if older.isEmpty, !newer.isEmpty {
+                swap(&older, &newer)
+                older.reverse()
+            }
+            (first, writtenOfFirst) = (older.popLast(), 0)
+        }
+    }
+
+    /// Drops the messages of which the client has seen nothing.
+    /// - Returns: their bytes.
+    mutating func dropWholeMessages() -> Int {
+        if writtenOfFirst == 0 { first = nil }
+        (older, newer) = ([], [])
+        let kept: Int = (first?.byteCount ?? 0) - writtenOfFirst
+        return exchange(&byteCount, with: kept) - kept
+    }
+
+    /// Copies those of `bytes`, which begin at `start` of a message, that lie in `part` of it.
+    private static func copy(
+        _ part: Range<Int>, of bytes: UnsafeRawBufferPointer, at start: Int, to output: inout ByteBuffer
+    ) {
+        let (from, to): (Int, Int) = (max(part.lowerBound - start, 0), min(part.upperBound - start, bytes.count))
+        if from < to { output.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[from..<to])) }
+    }
+}

@@ -1,0 +1,203 @@
+// Carries the calls of etcd's API on one gRPC connection, as whole messages to and from ``EtcdCalls``.
+//
+// A client may stop reading one stream and go on with the others. So each stream has room of its own, streams and
+// unary calls are counted apart, and no single call can use up the connection's room.
+import EtcdFrontEnd
+import FrontEndKit
+import GRPCCore
+import NIOCore
+
+/// The request messages of one call that ``EtcdCalls`` has not taken yet.
+struct EtcdInput {
+    fileprivate var messages: MessageReader
+    fileprivate var hasEnded: Bool = false
+
+    mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
+        do throws(RPCError) {
+            try messages.append(bytes)
+        } catch {
+            throw error.code == .resourceExhausted ? EtcdMethod.tooLarge : error
+        }
+    }
+}
+
+/// A gRPC connection as the transport of etcd's calls.
+final class EtcdStreams {
+    /// Bytes that may wait for the client's window or the socket, before nothing more is produced: of one stream, of
+    /// all streams, and of all unary calls but one whose answer alone takes half of that.
+    static let streamBytesMax: Int = 256 * 1024
+    static let allStreamsBytesMax: Int = 32 * 1024 * 1024
+    static let unaryBytesMax: Int = 4 * 1024 * 1024
+
+    private let connection: GRPCConnection
+    private let session: HTTP2Session
+    /// Nil once the connection is closed.
+    private var calls: EtcdCalls?
+
+    private var allStreamsBytes: Int = 0
+    private var unaryBytes: Int = 0
+    /// The unary call that is left out of `unaryBytes`.
+    private var longAnswer: EtcdCallID?
+    /// The streams that were told `.full` for their own bytes, and whether any call was for the connection's.
+    private var fullStreams: Set<EtcdCallID> = []
+    private var streamsLackRoom: Bool = false
+    private var unaryLacksRoom: Bool = false
+    private var cancelledCalls: Int = 0
+    private var isResumeDue: Bool = false
+    private var isFlushDue: Bool = false
+
+    init(_ connection: GRPCConnection, _ service: EtcdService) {
+        self.connection = connection
+        session = connection.session
+        calls = EtcdCalls(service, connection: connection.accepted, transport: self, on: connection.loop)
+    }
+
+    func drain() { calls?.drain() }
+
+    func close() { calls.take()?.close() }
+}
+
+// MARK: - Requests
+
+extension EtcdStreams {
+    func begin(_ method: EtcdMethod, _ headers: EtcdHeaders, on stream: HTTP2Stream) {
+        stream.call.etcd = EtcdInput(messages: MessageReader(bytesMax: method.requestBytesMax))
+        calls?.begin(stream.id, method, headers)
+    }
+
+    /// Hands over the messages that the call wants. The others stay within the stream's window.
+    func deliver(on stream: HTTP2Stream) {
+        guard let calls else { return }
+        while stream.call.etcd?.messages.hasMessage == true, calls.wantsMessage(on: stream.id),
+            let message: [UInt8] = stream.call.etcd?.messages.next()
+        {
+            calls.receive(message, on: stream.id)
+        }
+        guard let buffered: Int = stream.call.etcd?.messages.bufferedBytes else { return }
+        connection.hold(buffered, for: stream)
+        if stream.isInputOpen {
+            guard calls.wantsMessage(on: stream.id) else { return }
+            if let credit = stream.call.etcd?.messages.drainCredit(isAwaited: true) {
+                session.credit(credit, to: stream)
+            }
+        } else if stream.call.etcd?.messages.hasMessage == false, stream.call.etcd?.hasEnded == false {
+            if stream.call.etcd?.messages.isInMessage == true { return connection.fail(stream, MessageReader.cutShort) }
+            stream.call.etcd?.hasEnded = true
+            calls.endInput(of: stream.id)
+        }
+    }
+
+    /// The number of the message for which the call waits. A stream may be silent between two messages.
+    func awaitedMessage(on stream: HTTP2Stream) -> UInt64? {
+        guard let messages: MessageReader = stream.call.etcd?.messages, calls?.wantsMessage(on: stream.id) == true
+        else { return nil }
+        return messages.isInMessage || !stream.carriesEtcdStream ? messages.messageCount : nil
+    }
+
+    /// Tells ``EtcdCalls`` of an end that it has not asked for.
+    func endCall(of stream: HTTP2Stream) {
+        guard stream.call.etcd.take() != nil else { return }
+        calls?.cancel(stream.id)
+        // Reads wait for room also after their call has ended. Resuming them drops those.
+        guard unaryLacksRoom || streamsLackRoom else { return }
+        cancelledCalls += 1
+        if cancelledCalls.isMultiple(of: KeyStreams.cancelledCallsMax) { resumeLater() }
+    }
+}
+
+// MARK: - Room
+
+extension EtcdStreams {
+    /// A full stream resumes at half of its limit, so that a slow client does not wake it for each frame.
+    func noteSent(_ bytes: Int, on stream: HTTP2Stream) {
+        if stream.carriesEtcdStream {
+            allStreamsBytes -= bytes
+            if stream.unsentBytes <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
+            guard streamsLackRoom, allStreamsBytes < Self.allStreamsBytesMax else { return }
+            streamsLackRoom = false
+        } else if longAnswer == stream.id {
+            if stream.unsentBytes == 0 { longAnswer = nil }
+            return
+        } else {
+            unaryBytes -= bytes
+            guard unaryLacksRoom, unaryBytes < Self.unaryBytesMax else { return }
+            unaryLacksRoom = false
+        }
+        resumeLater()
+    }
+
+    func noteClosed(_ stream: HTTP2Stream) {
+        noteSent(stream.unsentBytes, on: stream)
+        if longAnswer == stream.id { longAnswer = nil }
+        if fullStreams.remove(stream.id) != nil { resumeLater() }
+    }
+
+    private func resumeLater() {
+        guard !exchange(&isResumeDue, with: true) else { return }
+        connection.later { [self] in
+            isResumeDue = false
+            calls?.resume()
+        }
+    }
+}
+
+// MARK: - Answers
+
+extension EtcdStreams: EtcdTransport {
+    func room(forCall call: EtcdCallID) -> AnswerRoom {
+        guard let stream: HTTP2Stream = openStream(call) else { return .gone }
+        if !stream.carriesEtcdStream {
+            guard unaryBytes >= Self.unaryBytesMax else { return .free }
+            unaryLacksRoom = true
+        } else if stream.unsentBytes >= Self.streamBytesMax {
+            fullStreams.insert(call)
+        } else {
+            guard allStreamsBytes >= Self.allStreamsBytesMax else { return .free }
+            streamsLackRoom = true
+        }
+        return .full
+    }
+
+    func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
+        guard let stream: HTTP2Stream = openStream(call) else { return }
+        let bytes: Int = session.send(head, body, on: stream)
+        if stream.carriesEtcdStream {
+            allStreamsBytes += bytes
+        } else if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
+            longAnswer = call
+        } else {
+            unaryBytes += bytes
+        }
+    }
+
+    func keep(_ share: AnyObject, untilSent call: EtcdCallID) { openStream(call)?.call.answerShare = share }
+
+    func finish(_ call: EtcdCallID, with failure: RPCError?) {
+        guard let stream: HTTP2Stream = openStream(call) else { return }
+        stream.call.etcd = nil
+        guard let failure else { return connection.succeed(stream) }
+        if stream.unsentBytes > Self.streamBytesMax / 2 { noteSent(session.dropMessages(of: stream), on: stream) }
+        connection.finish(stream, with: failure)
+    }
+
+    func resumeInput(of call: EtcdCallID) {
+        connection.later { [self] in if let stream: HTTP2Stream = openStream(call) { deliver(on: stream) } }
+    }
+
+    /// Writing can close streams, of which ``EtcdCalls`` must not be told inside its own call. So it follows that call.
+    func flush() {
+        guard !session.isRunning, !exchange(&isFlushDue, with: true) else { return }
+        connection.later { self.isFlushDue = false }
+    }
+
+    private func openStream(_ call: EtcdCallID) -> HTTP2Stream? {
+        guard let stream: HTTP2Stream = session.streams[call], stream.call.etcd?.hasEnded != nil else { return nil }
+        return stream
+    }
+}
+
+extension HTTP2Stream {
+    fileprivate var carriesEtcdStream: Bool {
+        if case .etcd(let method) = call.route { method.isStream } else { false }
+    }
+}

@@ -1,0 +1,116 @@
+// etcd's calls on a gRPC connection whose client reads some of them and not others. The tests queue the answers.
+import Cluster
+import EtcdFrontEnd
+import GRPCCore
+import NIOCore
+import NIOEmbedded
+import SuiteTraits
+import Testing
+
+@testable import FrontEndKit
+@testable import GRPCFrontEnd
+
+@Suite(.shared) struct EtcdStreamsTests {
+    private struct Node: EtcdNodeSource {
+        func etcdState() -> EtcdNodeState {
+            var state = EtcdNodeState(clusterID: 1, memberID: 1)
+            (state.leader, state.history) = (1, .on)
+            return state
+        }
+        func etcdStatus() -> EtcdNodeStatus { EtcdNodeStatus(members: []) }
+        func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {}
+    }
+
+    /// Opens the calls 1, 3, 5 and so on, whose windows are empty.
+    private func open(_ methods: [EtcdMethod]) throws -> (GRPCWire, EtcdStreams) {
+        let layer = RequestLayer { .success(FakeStore()) }
+        let service = EtcdService(node: Node(), layer: layer, authenticator: .off, metrics: RequestMetrics())
+        let wire = try GRPCWire(layer, etcd: service, window: 0)
+        for (place, method) in methods.enumerated() {
+            try wire.call(method.path, on: 1 + 2 * place, ByteBuffer(), isLast: false)
+        }
+        return (wire, try #require(wire.connection.etcd))
+    }
+
+    private func fill(_ call: EtcdCallID, of streams: EtcdStreams, with body: [UInt8]) -> Int {
+        var count = 0
+        while streams.room(forCall: call) == .free, count < 10_000 {
+            streams.send([1], body, on: call)
+            count += 1
+        }
+        streams.flush()
+        return count
+    }
+
+    @Test func aStreamThatIsNotReadHoldsLittleAndGetsItsStatus() throws {
+        let (wire, streams) = try open([.leaseKeepAlive, .leaseKeepAlive, .range])
+        let body = [UInt8](repeating: 2, count: 1018)
+        #expect(fill(1, of: streams, with: body) == EtcdStreams.streamBytesMax / 1024)
+        #expect(streams.room(forCall: 3) == .free && streams.room(forCall: 5) == .free)
+        try wire.grant(1500, to: 1)
+        streams.finish(1, with: RPCError(code: .unavailable, message: "too slow"))
+        #expect(streams.room(forCall: 1) == .gone)
+        try wire.grant(1 << 20, to: 1)
+        // The second message had begun.
+        #expect(try wire.sent() == ["1 200", "1 data", "1 data", "1 status 14"])
+        #expect(wire.messages[1] == [[1] + body, [1] + body])
+        try wire.finish()
+    }
+
+    @Test func aStreamHasRoomAgainWhenItIsRead() throws {
+        let (wire, streams) = try open([.leaseKeepAlive])
+        let count = fill(1, of: streams, with: [UInt8](repeating: 2, count: 5000))
+        try wire.grant(1 << 20, to: 1)
+        #expect(try wire.sent().count { $0 == "1 data" } == count && streams.room(forCall: 1) == .free)
+        try wire.finish()
+    }
+
+    @Test func manyUnreadStreamsLeaveRoomForUnaryCalls() throws {
+        let (wire, streams) = try open([.range] + Array(repeating: .leaseKeepAlive, count: 40))
+        let body = [UInt8](repeating: 2, count: 1 << 20)
+        let queued = (1...40).map { fill(EtcdCallID(1 + 2 * $0), of: streams, with: body) }.reduce(0, +)
+        #expect(queued == EtcdStreams.allStreamsBytesMax >> 20 && streams.room(forCall: 1) == .free)
+        try wire.cancel(3)
+        #expect(streams.room(forCall: 81) == .free)
+        try wire.finish()
+    }
+
+    @Test func oneLongAnswerLeavesRoomForOthersAndTwoDoNot() throws {
+        let (wire, streams) = try open([.range, .range, .range])
+        for (call, room) in [(1, AnswerRoom.free), (3, .full)] as [(EtcdCallID, AnswerRoom)] {
+            streams.send([], [UInt8](repeating: 2, count: EtcdStreams.unaryBytesMax), on: call)
+            streams.finish(call, with: nil)
+            #expect(streams.room(forCall: 5) == room)
+        }
+        try wire.cancel(3)
+        #expect(streams.room(forCall: 5) == .free)
+        try wire.finish()
+    }
+
+    @Test func requestsThatCannotBeReadAreRefused() throws {
+        let (wire, _) = try open([.put, .put, .put, .put, .leaseKeepAlive])
+        var prefix = ByteBuffer()
+        prefix.writeMultipleIntegers(UInt8(0), UInt32(EtcdMethod.put.requestBytesMax + 1))
+        try wire.write(prefix, on: 1)
+        try wire.write(ByteBuffer(bytes: [0, 0, 0, 0, 9, 1]), on: 3, isLast: true)
+        try wire.write(ByteBuffer(), on: 5, isLast: true)
+        #expect(try wire.sent() == ["1 status 8", "1 reset 0", "3 status 13", "5 status 13"])
+        // A unary call must send its message; a stream may be silent.
+        for _ in 0..<26 {
+            try wire.answerPing(1)
+            wire.wait(seconds: 5)
+        }
+        #expect(try wire.sent() == ["7 reset 8"])
+        try wire.finish()
+    }
+
+    @Test func aClientMayCancelManyCalls() throws {
+        let (wire, _) = try open([.watch])
+        for stream in stride(from: 3, to: 3 + 4 * FloodGuard.cancelsMax, by: 2) {
+            try wire.call(EtcdMethod.watch.path, on: stream, ByteBuffer(), isLast: false)
+            try wire.cancel(stream)
+        }
+        #expect(wire.channel.isActive && wire.connection.session.streams.count == 1)
+        try wire.finish()
+    }
+}
