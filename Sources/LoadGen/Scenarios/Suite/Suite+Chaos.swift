@@ -1,5 +1,5 @@
-// Chaos: runs writes, records, contended registers, transactions, leases and watches under seeded faults. Then checks
-// that all nodes have the same state, that the histories are consistent, and that nothing was lost.
+// Chaos: runs writes, records, contended registers, transactions, leases, watches and locks under seeded faults. Then
+// checks that all nodes have the same state, that the histories are consistent, and that nothing was lost.
 import Base
 import Foundation
 package import LabCluster
@@ -44,6 +44,7 @@ extension Suite {
         report.checks += result.checks
         if failure != nil { cluster.keepData() }
         load.keyspace.stop(settling: failure == nil)
+        load.locks?.stop(settling: failure == nil)
         do throws(LoadGenError) {
             try load.finish(into: self, started)
         } catch {
@@ -53,6 +54,7 @@ extension Suite {
         judge(load.registers.history)
         save(load.registers.history, in: cluster)
         judge(load.keyspace.history, faults: nemesis.spans, in: cluster)
+        if let locks = load.locks { judge(locks, in: cluster) }
         if let failure {
             // The cluster failed, so the records can't be read back.
             judge(load.records.verdictSoFar)
@@ -113,6 +115,18 @@ extension Suite {
         try? Data(history.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/keyspace.tsv"))
     }
 
+    /// Adds the lock checker's verdict to the report. Holdings with an anomaly are kept beside the servers' logs.
+    private func judge(_ locks: LockWorkload, in cluster: EmbeddedCluster) {
+        let verdict: LockVerdict = locks.verdict
+        progress.say(verdict.line)
+        for example in verdict.examples { progress.say("  \(example)") }
+        if !verdict.isConclusive, let failure = locks.lastFailure { progress.say("  the last error: \(failure)") }
+        report.checks.append(verdict.check)
+        guard !verdict.isClean else { return }
+        cluster.keepData()
+        try? Data(locks.table.utf8).write(to: URL(fileURLWithPath: cluster.folder + "/locks.txt"))
+    }
+
     /// All nodes must come to the same state at the same index.
     private func converge(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let seconds = Nemesis.recoverySeconds
@@ -138,6 +152,9 @@ final class ChaosLoad {
     let registers: HistoryRecorder
     let records: RecordLogWorkload
     let keyspace: KeyspaceWorkload
+    /// Nil if the servers have no locks.
+    let locks: LockWorkload?
+    private let locking: Task<Void, any Error>
     private let transacting: Task<Void, any Error>
     private let stop = OpenLoopControl()
     private let control = OpenLoopControl()
@@ -160,9 +177,17 @@ final class ChaosLoad {
         let records = suite.recordLogWorkload(seconds: suite.plan.chaosSeconds)
         self.records = records
         writing = Task { try await records.run(endpoints: endpoints) }
+        let hasOrder: Bool = suite.report.identity.engine != "hashlog"
+        let obstacle: String? = LockWorkload.obstacle(on: cluster.nodes.map(\.probe), hasOrder: hasOrder)
+        if let obstacle { suite.progress.say("chaos without locks: \(obstacle)") }
+        let locks: LockWorkload? =
+            obstacle == nil
+            ? LockWorkload(prefix: "locks-\(suite.codec.tagText)/", seconds: suite.plan.chaosSeconds) : nil
+        self.locks = locks
+        locking = Task { if let locks { try await locks.run(endpoints: endpoints) } }
         let keyspace: KeyspaceWorkload = KeyspaceWorkload(
             nodes: cluster.nodes.map(\.probe), prefix: "keyspace-\(suite.codec.tagText)/", seed: seed,
-            seconds: suite.plan.chaosSeconds, hasOrder: suite.report.identity.engine != "hashlog")
+            seconds: suite.plan.chaosSeconds, hasOrder: hasOrder)
         self.keyspace = keyspace
         transacting = Task { try await keyspace.run() }
         let plan = suite.chaosRecords(stop)
@@ -176,7 +201,7 @@ final class ChaosLoad {
     /// When writes were acknowledged.
     func acknowledged(since time: UInt64) -> [UInt64] { control.acknowledgements(since: time).map(\.completed) }
 
-    /// Stops the load and adds its ledgers and results to `suite`. The caller has stopped `keyspace`.
+    /// Stops the load and adds its ledgers and results to `suite`. The caller has stopped `keyspace` and `locks`.
     func finish(into suite: Suite, _ started: UInt64) throws(LoadGenError) {
         registers.stop()
         records.stop()
@@ -191,6 +216,7 @@ final class ChaosLoad {
         try Blocking.run { try await clients.value }
         try Blocking.run { try await writing.value }
         try Blocking.run { [transacting] in try await transacting.value }
+        try Blocking.run { [locking] in try await locking.value }
         let rate = Double(written.counts.ok) / seconds
         var result = ScenarioResult(
             scenario: "chaos", operation: "put",

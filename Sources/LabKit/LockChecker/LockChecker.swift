@@ -1,0 +1,70 @@
+// Judges the holders of one lock: their fencing tokens, their times, and their guarded writes. A client may learn late
+// that it holds the lock, even after it has lost it. So the order in which clients learn it proves nothing by itself.
+
+/// Compares each holding with all that have a higher token, in one pass from the highest token down.
+package struct LockChecker {
+    /// A client that records more holdings should slow down.
+    package static let holdingsMax: Int = 200_000
+    /// For the rounding of the cluster's clock, as in the ``KeyspaceChecker``.
+    private static let slackNanoseconds: UInt64 = 20_000_000
+
+    private let leaseNanoseconds: UInt64
+    private var verdict: LockVerdict = LockVerdict()
+    /// Of the holdings with a higher token: the one that was acquired first, and the write that was applied first.
+    private var successor: LockHolding?
+    private var nextWrite: (token: UInt64, revision: UInt64)?
+
+    /// - Parameter leaseNanoseconds: the time to live of each holder's lease.
+    package static func check(_ holdings: [LockHolding], leaseNanoseconds: UInt64) -> LockVerdict {
+        var checker: LockChecker = LockChecker(leaseNanoseconds: leaseNanoseconds)
+        var previous: UInt64?
+        for holding in holdings.sorted(by: { $0.token > $1.token }) {
+            checker.verdict.holdings += 1
+            guard holding.token != previous else {
+                checker.verdict.note(.repeatedToken, "two holders had \(holding.token)")
+                continue
+            }
+            previous = holding.token
+            checker.judgeTimes(of: holding)
+            if let write = holding.write { checker.judge(write, of: holding) }
+            if holding.acquired < checker.successor?.acquired ?? .max { checker.successor = holding }
+        }
+        return checker.verdict
+    }
+
+    private init(leaseNanoseconds: UInt64) {
+        self.leaseNanoseconds = leaseNanoseconds
+    }
+
+    /// Whether the holding can't have ended yet. Renewals are not recorded, so only the lease's first term counts.
+    private func lasts(_ holding: LockHolding, at time: UInt64) -> Bool {
+        time < holding.released ?? .max && time + Self.slackNanoseconds < holding.requested + leaseNanoseconds
+    }
+
+    private mutating func judgeTimes(of holding: LockHolding) {
+        guard let successor else { return }
+        if successor.acquired < holding.requested {
+            verdict.note(.fallingToken, "\(holding.token) was given out after \(successor.token)")
+        } else if lasts(holding, at: successor.acquired) {
+            verdict.note(.twoHolders, "\(successor.token) got the lock while \(holding.token) had a right to it")
+        }
+    }
+
+    private mutating func judge(_ write: LockHolding.Write, of holding: LockHolding) {
+        let isStale: Bool = write.start > successor?.acquired ?? .max
+        switch write.outcome {
+        case .unknown: break
+        case .refused:
+            if isStale { verdict.staleRefusals += 1 }
+            if lasts(holding, at: write.end) { verdict.note(.refusedHolder, "\(holding.token) could not write") }
+        case .accepted(let revision):
+            verdict.acceptedWrites += 1
+            if isStale, let successor {
+                verdict.note(.staleWrite, "\(holding.token) wrote after \(successor.token) had got the lock")
+            } else if let nextWrite, nextWrite.revision <= revision {
+                verdict.note(.fallingToken, "the register got \(holding.token) after \(nextWrite.token)")
+            }
+            if revision < nextWrite?.revision ?? .max { nextWrite = (holding.token, revision) }
+        }
+    }
+}
