@@ -6,6 +6,8 @@ import http.client
 import queue
 import re
 
+import grpc
+
 from secured_cluster import HOST, LISTENERS, PASSWORD, ROOT, WAIT_SECONDS, basic, dev_certs, fresh_source, wait
 
 from . import etcd_requests as etcd
@@ -83,6 +85,23 @@ def route_paths():
     return sorted({line.split()[0].replace("*", "admin") for line in lines})
 
 
+def watch_idle_user(cluster):
+    """Connects with a user's certificate and makes no call, as Kubernetes does. Returns the check of that."""
+    node, states = cluster.nodes[0], []
+    dev_certs(cluster.certificates, "--user", "admin")
+    opened = channel(node, Caller(certificate=cluster.certificates / "admin.pem"))
+    opened.subscribe(states.append, try_to_connect=True)
+    wait("a connection", lambda: grpc.ChannelConnectivity.READY in states)
+    later = connect(node, "grpc")
+
+    def idle_user(part):
+        part.check("an idle stranger is closed", until_closed(later) is not None)
+        part.check("an idle user with a certificate is not", states[-1] == grpc.ChannelConnectivity.READY, states)
+        opened.unsubscribe(states.append)
+        opened.close()
+    return idle_user
+
+
 def strangers(part):
     with part.cluster(2, ["--history", "on"]) as cluster:
         node, admin = cluster.nodes[0], Caller(cluster.token)
@@ -97,6 +116,7 @@ def strangers(part):
             part.check(f"{request} should be {verdicts[0]} and tell nothing",
                        outcome.verdict in verdicts and not told, (told, outcome))
 
+        check_idle_user = watch_idle_user(cluster)
         paths = route_paths()
         commands = re.findall(r'"(\w+)"', Redis("COMMAND", "LIST")(node, admin).text)
         part.check("routes and commands were found", {"/get", "/users"} <= set(paths) and "set" in commands)
@@ -132,6 +152,7 @@ def strangers(part):
             part.check(f"{listener} says nothing in plain text", heard == b"", heard)
         heard = until_closed(connect(node, "peers"), b"\xff\xff\xff\x07")
         part.check("the peer port says nothing to a stranger", heard == b"", heard)
+        part.step(check_idle_user)
         cluster.nodes[1].kill()
         wait("the loss of the majority", lambda: node.call("GET", "/health").status == 503)
         answer = node.call("GET", "/health", token=None)

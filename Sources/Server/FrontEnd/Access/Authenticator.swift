@@ -148,6 +148,15 @@ package final class Authenticator: Sendable {
         return caller
     }
 
+    /// Lifts the limits of a stranger if the connection's certificate names a user, before any request. A gRPC client
+    /// connects to every node ahead of its calls, and connects again whenever it is closed.
+    package func admitByCertificate(_ connection: AcceptedConnection) {
+        guard mode != .off, case .user(let name)? = connection.certificate, table()?.user(named: name) != nil,
+            limits.admit(connection, of: name)
+        else { return }
+        connection.markAuthenticated()
+    }
+
     private func admit(_ user: User, by proof: Caller.Proof, _ origin: RequestOrigin) throws(AccessRefusal) -> Caller {
         if let connection = origin.connection {
             guard limits.admit(connection, of: user.name) else {
