@@ -10,6 +10,7 @@ import UserInput
 package struct LockCommand: AsyncParsableCommand {
     package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "lock", abstract: "Waits for a lock, runs a command, and releases the lock.",
+        usage: "\(ProgramName.server) lock <name> [<options>] -- <command> ...",
         discussion: """
             The command runs without a shell. LOCK_TOKEN in its environment is greater for each later holder, and \
             LOCK_KEY is the holder's key. Signals are passed on. If the lock may be lost, the command gets SIGTERM, \
