@@ -4,7 +4,7 @@
 - the order of the leases, and of the keys of a lease;
 - how a watch's events are grouped into responses, as long as no revision is split;
 - the previous record of an event at the floor, which Strata may still have;
-- which error a Put gets that names an unknown lease and also keeps the value of a missing key;
+- which of its errors a request with several faults gets, such as an unknown lease and a missing key;
 - what depends on the gateway that etcd was built with: the field `error`, and status 400 or 412 for code 9.
 """
 import collections

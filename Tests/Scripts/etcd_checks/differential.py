@@ -19,6 +19,9 @@ FAILURES_MAX: int = 10
 ATTEMPTS_MAX: int = 3
 # The calls that a member answers from what it has, which may be old.
 LOCAL_CALLS: set[str] = {"Watch", "LeaseTimeToLive", "LeaseLeases", "LeaseKeepAlive"}
+# The errors of a put that depend on the store, and the fields that cause them.
+PUT_FAULTS: dict[str, set[str]] = {
+    "etcdserver: requested lease not found": {"lease"}, "etcdserver: key not found": {"ignore_value", "ignore_lease"}}
 
 
 def answers(part: Part, plan: Plan) -> None:
@@ -140,9 +143,12 @@ class Comparison:
         if "header" in expected:
             self._revision = revision_of(expected)
             self._floor = call.fields["revision"] if call.name == "Compact" else self._floor
-        if (call.fields.get("ignore_value") and expected.get("message") == "etcdserver: requested lease not found"
-                and found.get("message") == "etcdserver: key not found"):
-            expected = sides[0].call(call.name, **{**call.fields, "lease": 0})
+        fields: dict = call.fields
+        for _ in PUT_FAULTS:
+            # If the errors differ, etcd must give Strata's once the fault that it has named is removed.
+            if "code" in found and expected.get("message") in PUT_FAULTS.keys() - {found["message"]}:
+                fields = _without(fields, PUT_FAULTS[expected["message"]], call.name == "Put")
+                expected = sides[0].call(call.name, **fields)
         return difference(expected, found, time.monotonic() - self._begin)
 
     def _wait_for(self, member: int) -> None:
@@ -190,6 +196,16 @@ class Comparison:
         self._wait_for(self._watcher)
         ours: str = self._nodes[self._watcher].address(["grpc", "http"][number % 2])
         return first_difference(list(reports(self._etcd.address)), list(reports(ours)), "the gateway's watch")
+
+
+def _without(fields: object, names: set[str], is_put: bool) -> object:
+    """A request whose puts, at any depth, lack some fields."""
+    if isinstance(fields, list):
+        return [_without(item, names, False) for item in fields]
+    if isinstance(fields, dict):
+        return {name: _without(value, names, name == "request_put") for name, value in fields.items()
+                if not (is_put and name in names)}
+    return fields
 
 
 def _gateway_forms(part: Part, plan: Plan, etcd: Client, nodes: list[Node]) -> None:

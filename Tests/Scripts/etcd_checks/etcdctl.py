@@ -3,6 +3,7 @@ import json
 import pathlib
 import subprocess
 import tempfile
+import time
 
 from secured_cluster import WAIT_SECONDS, Failure, Node, wait
 from security_checks.part import Part
@@ -12,6 +13,8 @@ from .servers import Plan
 
 # Longer than any wait, so that no lock is lost to a slow machine.
 LOCK_TIME: str = f"--ttl={5 * WAIT_SECONDS}"
+# etcdctl asks that its watch be ended if a member has no leader for long. Up to this time, that must not happen.
+LEADERLESS_SECONDS: float = 1.5
 
 
 class Running:
@@ -227,7 +230,12 @@ def _leader_killed(part: Part, tool: Etcdctl, nodes: list[Node]) -> None:
     tool.wait_for_keys("survivor/", 2)
     for watch in watches:
         watch.lines(3)
+    killed: float = time.monotonic()
     leader.kill()
+    wait("a new leader", lambda: any(servers.is_leader(node) for node in nodes if node is not leader))
+    if time.monotonic() - killed > LEADERLESS_SECONDS:
+        part.notes.append("the election was slow, so the watches began again")
+        watches = [tool.start("watch", "--prefix", "f/", f"--rev={first}", at=others)]
     for number in range(1, 4):
         # The condition makes a write safe to repeat.
         typed: str = f'mod("f/{number}") = "0"\n\nput f/{number} {number}\n\n\n'

@@ -2,12 +2,13 @@
 import contextlib
 import pathlib
 import re
+from collections.abc import Iterator
 
 from secured_cluster import WAIT_SECONDS, Node
 from security_checks.part import Part
 
 from . import servers
-from .api import Client, WatchStream, revision_of
+from .api import Client, Unavailable, WatchStream, revision_of
 from .servers import Plan
 
 MIB: int = 1 << 20
@@ -15,7 +16,9 @@ VALUE_BYTES: int = MIB // 4
 STALLED_WATCHERS: int = 16
 # How much the node's peak memory may grow: by refused requests, and by writes of any amount beside stalled watchers.
 REQUESTS_MIB_MAX: int = 96
-WATCHERS_MIB_MAX: int = 384
+WATCHERS_MIB_MAX: int = 192
+# How a stream ends instead if the writes take so long that the node drops it.
+TIMED_OUT: str = "etcdserver: request timed out"
 # Numbers of fields: TxnRequest.compare and success; RequestOp.request_put and request_txn.
 COMPARE, SUCCESS, PUT, TXN = 1, 2, 2, 4
 
@@ -103,11 +106,22 @@ def _stalled_watchers(part: Part, plan: Plan, node: Node) -> None:
         part.notes.append(f"{written_mib} MiB of writes beside {STALLED_WATCHERS} stalled watchers took {growth} MiB")
         clients[0].must("Compact", revision=written[-1])
         for responses in stalled[:2]:
-            seen = []
-            for response in responses:
-                seen += [event.kv.mod_revision for event in response.events]
-                if response.canceled or seen[-1:] == written[-1:]:
-                    break
-            part.check("a stalled watcher gets events without a gap, and then the compaction",
-                       seen == written[:len(seen)] and response.canceled and response.compact_revision == written[-1],
-                       f"{len(seen)} events, then {response.compact_revision} {response.cancel_reason}")
+            seen, end = _rest(responses, written[-1])
+            part.check("a stalled watcher gets events without a gap, and then etcd's error",
+                       seen == written[:len(seen)] and end in (f"compacted to {written[-1]}", TIMED_OUT),
+                       f"{len(seen)} events, then {end}")
+
+
+def _rest(responses: Iterator, last: int) -> tuple[list[int], str]:
+    """The revisions that a watch still reports, and how it ends."""
+    seen: list[int] = []
+    try:
+        for response in responses:
+            seen += [event.kv.mod_revision for event in response.events]
+            if response.canceled:
+                return seen, response.cancel_reason or f"compacted to {response.compact_revision}"
+            if seen[-1:] == [last]:
+                break
+    except Unavailable as error:
+        return seen, str(error)
+    return seen, "no error"
