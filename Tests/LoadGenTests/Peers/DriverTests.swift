@@ -99,7 +99,7 @@ extension Pipeline {
         for client in [5, 6] { try calls.send(get, of: client) }
         let sent = try calls.frames().filter { $0.type == 0 }
         #expect(sent.count == 2 && sent.allSatisfy { $0.flags == 1 && $0.payload == [0, 0, 0, 0, 3, 0x0A, 1, 0x6B] })
-        let found = EtcdRangeResponse(entries: [EtcdEntry(value: Data("v".utf8))])
+        let found = Etcdserverpb_RangeResponse.with { $0.kvs = [.with { $0.value = Data("v".utf8) }] }
         #expect(try calls.answers(to: message(found, on: 3) + message(found, on: 1)).isEmpty)
         #expect(try calls.answers(to: trailers(status: "0", on: 3)) == ["6:v"])
         #expect(throws: LoadGenError.cluster("gRPC status 14: no message")) {
@@ -142,14 +142,14 @@ extension Pipeline {
 
     @Test func messagesOfEtcd() throws {
         let (key, value) = (Data("k".utf8), Data("v".utf8))
-        let put: [UInt8] = try EtcdRequest(key: key, value: value).serializedBytes()
-        let range: [UInt8] = try EtcdRequest(key: key).serializedBytes()
+        let put: [UInt8] = try GRPCDriver.etcd.call(key: key, value: value).message
+        let range: [UInt8] = try GRPCDriver.etcd.call(key: key, value: nil).message
         #expect(put == [0x0A, 1, 0x6B, 0x12, 1, 0x76])
         #expect(range == [0x0A, 1, 0x6B])
         let found = try #require(Data(base64Encoded: "ChoIspjq8ZSDhvzNARDN0pGL0riBz44BGAIgAhIMCgFrEAIYAiABKgF2IAE="))
         let missing = try #require(Data(base64Encoded: "ChoIspjq8ZSDhvzNARDN0pGL0riBz44BGAIgAg=="))
-        #expect(try EtcdRangeResponse(serializedBytes: found).answer == .found(value))
-        #expect(try EtcdRangeResponse(serializedBytes: missing).answer == .missing)
+        #expect(try GRPCDriver.etcd.answer(toGet: Array(found)) == .found(value))
+        #expect(try GRPCDriver.etcd.answer(toGet: Array(missing)) == .missing)
     }
 
     @Test func pairsNameTheirProtocol() {

@@ -19,9 +19,14 @@ package enum GRPCDriver: KeyValueDriver {
     package func call(key: Data, value: Data?) throws -> (path: String, message: [UInt8]) {
         switch (self, value) {
         case (.etcd, let value?):
-            return ("/etcdserverpb.KV/Put", try EtcdRequest(key: key, value: value).serializedBytes())
+            var message: Etcdserverpb_PutRequest = Etcdserverpb_PutRequest()
+            message.key = key
+            message.value = value
+            return ("/etcdserverpb.KV/Put", try message.serializedBytes())
         case (.etcd, nil):
-            return ("/etcdserverpb.KV/Range", try EtcdRequest(key: key).serializedBytes())
+            var message: Etcdserverpb_RangeRequest = Etcdserverpb_RangeRequest()
+            message.key = key
+            return ("/etcdserverpb.KV/Range", try message.serializedBytes())
         case (.strata, let value?):
             var message: Strata_V1_PutRequest = Strata_V1_PutRequest()
             message.key = key
@@ -34,8 +39,11 @@ package enum GRPCDriver: KeyValueDriver {
         }
     }
 
-    fileprivate func answer(toGet message: [UInt8]) throws -> KeyAnswer {
-        guard self == .strata else { return try EtcdRangeResponse(serializedBytes: message).answer }
+    func answer(toGet message: [UInt8]) throws -> KeyAnswer {
+        guard self == .strata else {
+            return try Etcdserverpb_RangeResponse(serializedBytes: message).kvs.first.map { .found($0.value) }
+                ?? .missing
+        }
         let response: Strata_V1_GetResponse = try Strata_V1_GetResponse(serializedBytes: message)
         return response.found ? .found(response.value) : .missing
     }
