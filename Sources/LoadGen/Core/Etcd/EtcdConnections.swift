@@ -33,6 +33,9 @@ extension EtcdChannel {
 
 final class EtcdConnections: EtcdChannel {
     private static let bufferBytes: Int = 256 << 10
+    /// A long read is followed by another, so that events don't wait in a socket while new writes begin.
+    private static let longReadBytes: Int = 16 << 10
+    private static let readsMax: Int = 64
     /// etcd sends a watcher that lags up to 1000 revisions in one message.
     private static let answerBytesMax: Int = 256 << 20
 
@@ -60,8 +63,23 @@ final class EtcdConnections: EtcdChannel {
             }
             guard connections.connect(slot, to: address) else { throw broken(slot) }
         }
+        try awaitServers()
         guard let token: String = try token() else { return }
         for slot in sessions.indices { sessions[slot].sendWithEachCall("token", token) }
+    }
+
+    /// Waits until each connection has answered a read, even with a refusal, so a wrong address fails before any write.
+    private func awaitServers() throws {
+        var request: Etcdserverpb_RangeRequest = Etcdserverpb_RangeRequest()
+        (request.key, request.serializable) = (Data("/loadgen/".utf8), true)
+        for slot in addresses.indices {
+            try call("/etcdserverpb.KV/Range", request.serializedBytes(), on: slot, tag: 0)
+        }
+        let deadline: UInt64 = now() + EtcdLoad.patienceNanoseconds
+        while let slot: Int = calls.firstIndex(where: { !$0.isEmpty }) {
+            guard now() < deadline else { throw LoadGenError.cluster("\(addresses[slot]): \(EtcdLoad.silence)") }
+            try exchange(until: deadline) { _, _ in }
+        }
     }
 
     private func token() throws -> String? {
@@ -94,18 +112,25 @@ final class EtcdConnections: EtcdChannel {
         for slot in addresses.indices where connections[slot].state == .open { try send(slot) }
         guard connections.wait(until: deadline) else { return }
         for slot in addresses.indices where connections.isReady(slot) {
-            switch connections.handle(slot) {
-            case .nothing, .opened: break
-            case .broken: throw broken(slot)
-            case .received(let isAlive):
-                let count: Int = try sessions[slot].receive(connections[slot].received) { stream, answer in
-                    guard let call = calls[slot][stream] else { return }
-                    if call.isUnary { calls[slot][stream] = nil }
-                    try handle(call.tag, answer)
-                }
-                connections[slot].consume(bytes: count)
-                guard isAlive else { throw broken(slot) }
+            var reads: Int = 1
+            while try receive(slot, handle) >= Self.longReadBytes, reads < Self.readsMax { reads += 1 }
+        }
+    }
+
+    /// Reads once, and returns the number of bytes that it has used.
+    private func receive(_ slot: Int, _ handle: (Int, GRPCSession.Answer) throws -> Void) throws -> Int {
+        switch connections.handle(slot) {
+        case .nothing, .opened: return 0
+        case .broken: throw broken(slot)
+        case .received(let isAlive):
+            let count: Int = try sessions[slot].receive(connections[slot].received) { stream, answer in
+                guard let call = calls[slot][stream] else { return }
+                if call.isUnary { calls[slot][stream] = nil }
+                try handle(call.tag, answer)
             }
+            connections[slot].consume(bytes: count)
+            guard isAlive else { throw broken(slot) }
+            return count
         }
     }
 
