@@ -32,7 +32,7 @@ PLAN: tuple[Measurement, ...] = (
     Measurement("growth", "growth-partitions", "run produce --partitions 6 --duration 3", 7),
     Measurement("growth", "growth-partitions-10x", "run produce --partitions 60 --duration 3", 7),
     Measurement("peers-kv", "peers-kv", "peers kv --quick --blocks 6 --rows 'Redis by RESP;etcd by gRPC'", 95),
-    Measurement("peers-etcd", "peers-etcd", "peers etcd --quick --blocks 6", 250),
+    Measurement("peers-etcd", "peers-etcd", "peers etcd --quick", 275),
     Measurement("peers-log", "peers-log",
                 "peers log --quick --blocks 6 --seconds 0.5 --rows 'Redis Streams;three nodes'", 150),
     Measurement("peers-storage", "peers-storage",
