@@ -67,7 +67,8 @@ final class LeaseRenewals: KeyClient {
         do throws(RPCError) {
             guard case .keyspace(let renewed) = answer else { throw EtcdError.status(of: answer) }
             let response: [UInt8] = try EtcdMethod.leaseKeepAlive.response(
-                to: .renewLease(id: open[offset: place].lease), renewed.outcome, header: outlet.header(renewed.revision))
+                to: .renewLease(id: open[offset: place].lease), renewed.outcome, header: outlet.header(renewed.revision)
+            )
             open[offset: place].response = response
             sendInOrder()
             return response.count

@@ -67,25 +67,26 @@ extension KeyPut {
     /// Reads a `PutRequest`.
     init(_ message: WireReader) throws(RPCError) {
         var fields: WireReader = message
-        var (key, value): ([UInt8], [UInt8]) = ([], [])
-        var lease: Int64 = 0
-        var (returnsPrevious, keepsValue, keepsLease): (Bool, Bool, Bool) = (false, false, false)
+        var (name, content): ([UInt8], [UInt8]) = ([], [])
+        var leaseID: Int64 = 0
+        var (wantsPrevious, keepsValue, keepsLease): (Bool, Bool, Bool) = (false, false, false)
         while let field: UInt64 = try fields.nextField() {
             switch field {
-            case 1: key = try fields.bytes()
-            case 2: value = try fields.bytes()
-            case 3: lease = try fields.integer()
-            case 4: returnsPrevious = try fields.flag()
+            case 1: name = try fields.bytes()
+            case 2: content = try fields.bytes()
+            case 3: leaseID = try fields.integer()
+            case 4: wantsPrevious = try fields.flag()
             case 5: keepsValue = try fields.flag()
             case 6: keepsLease = try fields.flag()
             default: try fields.skip()
             }
         }
-        guard !key.isEmpty else { throw EtcdError.emptyKey }
-        guard !keepsValue || value.isEmpty else { throw EtcdError.valueProvided }
-        guard !keepsLease || lease == 0 else { throw EtcdError.leaseProvided }
+        guard !name.isEmpty else { throw EtcdError.emptyKey }
+        guard !keepsValue || content.isEmpty else { throw EtcdError.valueProvided }
+        guard !keepsLease || leaseID == 0 else { throw EtcdError.leaseProvided }
         self.init(
-            key: key, value: keepsValue ? nil : value, lease: keepsLease ? nil : lease, returnsPrevious: returnsPrevious
+            key: name, value: keepsValue ? nil : content, lease: keepsLease ? nil : leaseID,
+            returnsPrevious: wantsPrevious
         )
     }
 }

@@ -78,13 +78,13 @@ extension KeyComparison {
     /// Reads a `Compare`. If its operand is of another kind than its target, the operand is 0 or empty.
     fileprivate init(_ message: WireReader) throws(RPCError) {
         var fields: WireReader = message
-        var (result, target): (Int64, Int64) = (0, 0)
+        var (result, kind): (Int64, Int64) = (0, 0)
         var (key, end): ([UInt8], [UInt8]) = ([], [])
-        var operand: (target: Int64, number: Int64, value: [UInt8]) = (0, 0, [])
+        var operand: (kind: Int64, number: Int64, value: [UInt8]) = (0, 0, [])
         while let field: UInt64 = try fields.nextField() {
             switch field {
             case 1: result = try fields.integer()
-            case 2: target = try fields.integer()
+            case 2: kind = try fields.integer()
             case 3: key = try fields.bytes()
             // The operands are in the order of the targets.
             case 4, 5, 6, 8: operand = (Int64(field) - 4, try fields.integer(), [])
@@ -94,17 +94,17 @@ extension KeyComparison {
             }
         }
         guard !key.isEmpty else { throw EtcdError.emptyKey }
-        guard result >= 0, result <= 3, target >= 0, target <= 4 else { throw EtcdError.unknownComparison }
-        if operand.target != target { operand = (target, 0, []) }
+        guard result >= 0, result <= 3, kind >= 0, kind <= 4 else { throw EtcdError.unknownComparison }
+        if operand.kind != kind { operand = (kind, 0, []) }
         var relation: Relation = result == 0 ? .equal : result == 1 ? .greater : result == 2 ? .less : .notEqual
         var number: UInt64 = UInt64(max(operand.number, 0))
-        if target < 3, operand.number < 0 {
+        if kind < 3, operand.number < 0 {
             // Versions and revisions are above any negative number, so the comparison always holds, or never.
             number = relation == .greater || relation == .notEqual ? UInt64.max : 0
             relation = .less
         }
         let compared: Target =
-            switch target {
+            switch kind {
             case 0: .version(number)
             case 1: .createRevision(number)
             case 2: .modRevision(number)
