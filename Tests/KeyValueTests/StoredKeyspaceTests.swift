@@ -128,6 +128,38 @@ private func page(
         return letters + pairs + triples + [Array(ReservedKeys.prefix.dropLast()), ReservedKeys.end]
     }()
 
+    @Test func theCountsOfAListInPagesWalkEachKeyOnlyAFewTimes() throws {
+        let names = (0..<2000).map { [0x61, UInt8($0 >> 8), UInt8($0 & 0xFF)] }
+        let bench = try RowBench(.lsm)
+        try bench.change(names.map { ($0, [1]) })
+        let listed = bench.state.revision
+        let (counts, end) = (RangeCounts(), [UInt8]?([0x62]))
+        var visited = 0
+        for first in stride(from: 0, to: names.count, by: 50) {
+            let rows = CountedRows(bench.store)
+            var keys = try #require(try StoredKeyspace(rows: rows))
+            keys.counts = counts
+            let found = try keys.count(from: names[first], to: end, at: first == 0 ? nil : listed, limit: .max)
+            #expect(found == names.count - first)
+            visited += rows.visited
+            try bench.change([(names[first + 49], nil), (names[first + 20] + [0], [2])])
+        }
+        #expect(visited < 3 * names.count)
+
+        var keys = try bench.keyspace()
+        keys.counts = counts
+        var random = RowRandom(state: 3)
+        for _ in 0..<200 {
+            let (from, to) = (
+                names.randomElement(using: &random)!, [end, nil, names[900]].randomElement(using: &random)!
+            )
+            let revision = listed + UInt64.random(in: 0..<3, using: &random)
+            let limit = Bool.random(using: &random) ? Int.max : 300
+            let expected = bench.past[revision]!.count { KeyRange.span(from: from, to: to).contains($0.key) }
+            #expect(try keys.count(from: from, to: to, at: revision, limit: limit) == min(expected, limit))
+        }
+    }
+
     @Test(arguments: StorageEngineKind.allCases, [1, 2] as [UInt64])
     func everyRevisionReadsAsItWas(engine: StorageEngineKind, seed: UInt64) throws {
         var random = RowRandom(state: seed)

@@ -106,9 +106,10 @@ extension ReplicatedKeyValue: KeyspaceService {
             guard !isAbandoned() else { return completion(.failure(Self.abandoned)) }
             let rows: AbandonableRows = AbandonableRows(StoreRows(store), unless: isAbandoned)
             do throws(KeyspaceError) {
-                guard let keys = try StoredKeyspace(rows: rows) else {
+                guard var keys = try StoredKeyspace(rows: rows) else {
                     return completion(.failure(.unavailable("this node's store is being replaced; try again")))
                 }
+                keys.counts = counts
                 if let answer = try evaluate(request, on: keys) { return completion(.success(answer)) }
                 propose(requests: [request]) { completion($0[0].mapError(\.ofRead)) }
             } catch {

@@ -13,6 +13,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     /// Runs reads that walk many keys.
     let scanning: any BlockingExecutor
     let status: KeyspaceStatus
+    let counts: RangeCounts = RangeCounts()
     /// Whether a state machine keeps `status` up to date.
     private let followsMachine: Bool
     let wallClock: @Sendable () -> Int64

@@ -9,6 +9,8 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
 
     let rows: Rows
     let state: KeyspaceState
+    /// Only for a view of the store: the rows of an entry that is being applied may be of no revision.
+    var counts: RangeCounts?
 
     init(rows: Rows, state: KeyspaceState) {
         self.rows = rows
@@ -53,6 +55,25 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
         guard limit > 0 else { return 0 }
         if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
+        guard let counts, hasHistory else { return try walkedCount(from: from, to: to, at: revision, limit: limit) }
+        var keys: Int = limit
+        if let revision, let earlier = counts.nearest(before: from, to: to, at: revision) {
+            let end: [UInt8] = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
+            // If more keys lie behind than ahead, a walk of the rest is shorter.
+            let half: Int = min(earlier.keys / 2, limit)
+            let passed: Int = try walkedCount(from: earlier.from, to: end, at: revision, limit: half)
+            if passed < half { keys = earlier.keys - passed }
+        }
+        if keys >= limit { keys = try walkedCount(from: from, to: to, at: revision, limit: limit) }
+        if keys < limit {
+            counts.note(RangeCounts.Count(from: from, to: to, revision: revision ?? state.revision, keys: keys))
+        }
+        return keys
+    }
+
+    private func walkedCount(
+        from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int
+    ) throws(KeyspaceError) -> Int {
         var count: Int = 0
         try walk(from: from, to: to, at: revision) { (_, _) throws(KeyspaceError) in
             count += 1

@@ -16,7 +16,8 @@ extension LiveKeys {
             // The key in `next` needs room too.
             var builder: PageBuilder = PageBuilder(query, room: room - KeyValueLimits.keyBytesMax - 64)
             let next: [UInt8]?
-            if query.sortTarget == .key, !query.isDescending {
+            let isAscending: Bool = query.sortTarget == .key && !query.isDescending
+            if isAscending {
                 let withValues: Bool = query.content == .records
                 next = try walk(from: from, to: to, at: revision, withValues: withValues, forPageOf: query.limit) {
                     !query.admits($0) || builder.add($0)
@@ -24,8 +25,13 @@ extension LiveKeys {
             } else {
                 next = try sorted(query, from: from, to: to, at: revision).first { !builder.add($0) }?.key
             }
-            let count: Int = query.countsAll ? try count(from: from, to: to, at: revision) : builder.records.count
-            return RangePage(records: builder.records, count: count, next: next)
+            var total: Int = builder.records.count
+            if query.countsAll, !isAscending || query.hasFilters {
+                total = try count(from: from, to: to, at: revision)
+            } else if query.countsAll, let next {
+                total += try count(from: next, to: to, at: revision)
+            }
+            return RangePage(records: builder.records, count: total, next: next)
         }
     }
 
@@ -126,6 +132,8 @@ private struct PageBuilder {
 }
 
 extension RangeQuery {
+    fileprivate var hasFilters: Bool { modRevisions != 0...UInt64.max || createRevisions != 0...UInt64.max }
+
     fileprivate func admits(_ record: KeyRecord) -> Bool {
         modRevisions.contains(record.modRevision) && createRevisions.contains(record.createRevision)
     }
