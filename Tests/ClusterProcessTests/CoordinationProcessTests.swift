@@ -43,9 +43,13 @@ extension ProcessTests {
                     return revisions
                 }
             }
+            let gate = AsyncStream<Void>.makeStream()
+            let killing = Task { for await _ in gate.stream {} }
             let writing = (0..<writers).map { writer in
                 Task {
                     for write in 0..<writes {
+                        // The last writes follow the kill, however fast the machine is.
+                        if write == writes - 1 { await killing.value }
                         let key = "w/\(writer)/\(write)"
                         let revision = try await client.put(key, "x", if: [.isAbsent(.key(key))])
                         #expect(revision != nil, "\(key) ran twice")
@@ -54,6 +58,7 @@ extension ProcessTests {
             }
             #expect(try await until { try await client.countKeys(.prefix("w/")) > 0 })
             try leader.kill()
+            gate.continuation.finish()
             for task in writing { try await task.value }
             let all = Array(first..<first + UInt64(writers * writes))
             for watch in watches { #expect(try await watch.value == all) }
@@ -70,6 +75,14 @@ extension ProcessTests {
 
         @Test func locksAndElectionsWorkWithoutHistory() async throws {
             let (cluster, client) = try start(size: 1)
+            // Keys from before the first revision have a version, as if there were history.
+            for key in ["p/1", "p/2", "p/3"] { try await client.put(Array(key.utf8), [1]) }
+            var paged = 0
+            for try await page in client.pages(of: .prefix("p/"), options: KeyReadOptions(limit: 1)) {
+                paged += page.records.count
+            }
+            #expect(paged == 3)
+
             try await withThrowingDiscardingTaskGroup { group in
                 for _ in 0..<40 {
                     group.addTask {
@@ -112,6 +125,16 @@ extension ProcessTests {
                 try await client.page(of: .all, options: KeyReadOptions(revision: 2))
             }
             #expect(old?.reason == .historyOff)
+
+            var options = client.options
+            options.responseBytesMax = 4096
+            let small = try StrataClient(endpoints: client.endpoints, options: options)
+            let lost = await #expect(throws: ClientError.self) {
+                try await small.transaction(then: [.put("large", String(repeating: "x", count: 8192)), .get("large")])
+            }
+            #expect(lost?.code == .unknown)
+            #expect(try await client.record("large") != nil)
+            await small.close()
             await client.close()
 
             let example = try Program(

@@ -41,6 +41,9 @@ extension ClientError {
         }
     }
 
+    /// Whether this client has dropped an answer. Only the words of gRPC's library tell that from a server's refusal.
+    var isAnswerTooLarge: Bool { isTooLarge && description.contains("configured maximum payload size") }
+
     static let leaseNotFound: ClientError = ClientError(
         .invalid, "the lease does not exist or has ended; grant a new one", reason: .leaseEnded)
 

@@ -25,11 +25,14 @@ public struct KeyPageSequence: AsyncSequence, Sendable {
         private let limit: Int
         private var rest: KeySelection?
         private var options: KeyReadOptions
+        /// Whether this iterator chooses the revision of the later pages.
+        private var choosesRevision: Bool
 
         fileprivate init(_ client: StrataClient, _ keys: KeySelection, _ options: KeyReadOptions) {
             self.client = client
             self.options = options
             rest = keys
+            choosesRevision = options.revision == nil
             limit = Swift.min(options.limit ?? .max, KeyPageSequence.recordsMax)
             self.options.limit = options.limit == nil ? KeyPageSequence.recordsFirst : limit
         }
@@ -46,14 +49,16 @@ public struct KeyPageSequence: AsyncSequence, Sendable {
                 } catch let error as ClientError where error.isTooLarge {
                     guard let records: Int = options.limit, records > 1 else { throw error }
                     options.limit = Swift.max(records / 8, 1)
+                } catch let error as ClientError where error.reason == .historyOff && choosesRevision {
+                    (options.revision, choosesRevision) = (nil, false)
                 }
             }
         }
 
         private mutating func advance(past page: KeyPage) {
             rest = page.rest
-            // Only a store with history knows versions.
-            if page.records.contains(where: { $0.version != nil }) { options.revision = page.revision }
+            // A store with history knows all versions. One without knows those of some older keys.
+            if choosesRevision, page.records.contains(where: { $0.version != nil }) { options.revision = page.revision }
             let bytes: Int = page.records.reduce(1) { $0 + $1.key.count + $1.value.count }
             options.limit = Swift.min(Swift.max(page.records.count * KeyPageSequence.bytesGoal / bytes, 1), limit)
         }
@@ -68,7 +73,8 @@ extension StrataClient {
         try await page(of: .key(key), options: options).records.first
     }
 
-    /// Reads the selected keys in one answer, which must fit ``ClientOptions/responseBytesMax``.
+    /// Reads the selected keys in one answer, which must fit ``ClientOptions/responseBytesMax``. Without history it has
+    /// at most 4 MiB; ``pages(of:options:)`` reads more.
     /// - Throws: ``ClientError/Reason/compacted`` or ``ClientError/Reason/historyOff`` if the revision of `options`
     ///   can't be read.
     public func page(of keys: KeySelection, options: KeyReadOptions = KeyReadOptions()) async throws -> KeyPage {

@@ -88,7 +88,11 @@ extension StrataClient {
             await renew(term, grantedAt: sent)
             timer.cancel()
         }
-        let outcome: Result<Value, any Error> = await run({ try await body(term) }, cancelledAfter: timer)
+        let outcome: Result<Value, any Error> = await run(
+            {
+                try term.check()
+                return try await body(term)
+            }, cancelledAfter: timer)
         renewals.cancel()
         let verdict: Result<ClientClock.Instant, any Error> = Result { try term.check() }
         let isLost: Bool = (try? verdict.get()) == nil

@@ -25,8 +25,16 @@ extension StrataClient {
     func write<Request: Message, Response: Message>(
         _ method: MethodDescriptor, _ request: Request, isIdempotent: Bool = false
     ) async throws -> Response {
-        try await once(isIdempotent: isIdempotent) { (address, options, session, sent) async throws -> Response in
-            try await self.call(method, request, at: address, options, session: session, sent: sent)
+        do {
+            return try await once(isIdempotent: isIdempotent) {
+                (address, options, session, sent) async throws -> Response in
+                try await self.call(method, request, at: address, options, session: session, sent: sent)
+            }
+        } catch let error as ClientError where error.isAnswerTooLarge {
+            throw ClientError(
+                .unknown,
+                "the write may have been applied, but its answer is larger than responseBytesMax; raise that, "
+                    + "or read less in a transaction")
         }
     }
 
