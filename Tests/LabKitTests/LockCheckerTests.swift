@@ -36,6 +36,11 @@ private func verdict(_ change: (inout [LockHolding]) -> Void = { _ in }) -> Lock
         #expect(verdict { $0.reverse() } == verdict())
     }
 
+    @Test func aConfirmedRenewalExtendsTheRightToTheLock() {
+        #expect(!verdict { $0[0].renewed = 1900 * millisecond }.check.passed)
+        #expect(verdict { $0[0].renewed = 1050 * millisecond }.check.passed)
+    }
+
     @Test func twoHoldingsWithOneTokenAreFound() {
         let found = verdict { $0[5].token = $0[4].token }
         #expect(found.anomalies == [.repeatedToken: 1])

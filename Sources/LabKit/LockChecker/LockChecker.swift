@@ -36,9 +36,10 @@ package struct LockChecker {
         self.leaseNanoseconds = leaseNanoseconds
     }
 
-    /// Whether the holding can't have ended yet. Renewals are not recorded, so only the lease's first term counts.
+    /// Whether the holding can't have ended yet. Only the terms of its lease that were recorded count.
     private func lasts(_ holding: LockHolding, at time: UInt64) -> Bool {
-        time < holding.released ?? .max && time + Self.slackNanoseconds < holding.requested + leaseNanoseconds
+        let end: UInt64 = (holding.renewed ?? holding.requested) + leaseNanoseconds
+        return time < holding.released ?? .max && time + Self.slackNanoseconds < end
     }
 
     private mutating func judgeTimes(of holding: LockHolding) {

@@ -30,6 +30,8 @@ package struct LockHolding: Hashable, Sendable {
     /// When the client began to give the lock up; nil if it stalled and left the lock to its lease.
     package var released: UInt64?
     package var write: Write?
+    /// When the client sent a renewal of its lease that was then confirmed.
+    package var renewed: UInt64?
 
     package init(token: UInt64, requested: UInt64, acquired: UInt64, released: UInt64? = nil, write: Write? = nil) {
         self.token = token

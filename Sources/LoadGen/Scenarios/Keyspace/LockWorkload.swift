@@ -93,6 +93,11 @@ final class LockWorkload: Sendable {
         let requested: UInt64 = MonotonicClock.now()
         try await client.withLock(lock, timeToLive: .seconds(Self.leaseSeconds)) { held in
             let index: Int = self.note(held, requested: requested)
+            // The holder may have waited for longer than its lease's first term.
+            let sent: UInt64 = MonotonicClock.now()
+            if (try? await client.renewLease(held.lease.id)) != nil {
+                self.holdings.withLock { $0[index].renewed = sent }
+            }
             await self.write(as: held, index, with: client)
             self.holdings.withLock { $0[index].released = MonotonicClock.now() }
         }
