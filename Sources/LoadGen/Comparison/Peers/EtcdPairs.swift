@@ -36,7 +36,9 @@ struct EtcdPair: Sendable {
     private static let watchers: Int = 1000
     /// The pace at which both sides deliver all events with time to spare.
     private static let pacedWritesPerSecond: Double = 25
-    private static let memoryRows: [Row] = [("resident memory", .memory), ("memory without file pages", .memory)]
+    private static let memoryRows: [Row] = [
+        ("memory", .memory), ("resident memory", .memory), ("memory without file pages", .memory),
+    ]
 
     private var rows: [Row] {
         switch work {
@@ -88,8 +90,14 @@ struct EtcdPair: Sendable {
         try load.createKeys()
         try load.watch()
         let (processes, warmup): ([pid_t], Double) = (servers.processes, min(0.5, seconds / 4))
+        let share: Int = shape(seed: seed).keys / 2
         switch work {
         case .calls:
+            // In the timed windows the faster side does more work, so memory is read before them.
+            for (_, operation) in Self.calls {
+                let count: Int = operation == .page ? share / 50 : share
+                _ = try Trial(load, EtcdPhase(operation, .operations(count)), processes)
+            }
             var figures: [Double] = Self.memory(of: processes)
             for (_, operation) in Self.calls {
                 let phase: EtcdPhase = EtcdPhase(operation, .time(warmupSeconds: warmup, windowSeconds: seconds))
@@ -106,6 +114,8 @@ struct EtcdPair: Sendable {
             return [median, steady.p99Milliseconds, steady.busy.servers / steady.rate * 1e6]
                 + burst.figures(of: \.events).values + Self.memory(of: processes)
         case .kubernetes:
+            _ = try Trial(load, EtcdPhase(.compareAndSet, .operations(share)), processes)
+            _ = try Trial(load, EtcdPhase(.list, .operations(shape(seed: seed).kinds)), processes)
             let memory: [Double] = Self.memory(of: processes)
             let phase: EtcdPhase = KubernetesPlan(isQuick: isQuick)
                 .phase(warmupSeconds: warmup, windowSeconds: seconds, seed: seed)
@@ -130,8 +140,9 @@ struct EtcdPair: Sendable {
 
     /// The figures of `memoryRows`, in MiB.
     private static func memory(of processes: [pid_t]) -> [Double] {
-        ["VmRSS", "RssAnon"].map { (name: String) -> Double in
-            processes.reduce(0) { $0 + Double(ChildCosts.field(name, $1, "status") ?? 0) / 1024 }
+        [("Pss", "smaps_rollup"), ("VmRSS", "status"), ("RssAnon", "status")].map {
+            (name: String, file: String) -> Double in
+            processes.reduce(0) { $0 + Double(ChildCosts.field(name, $1, file) ?? 0) / 1024 }
         }
     }
 
