@@ -25,6 +25,9 @@ package final class EtcdCalls {
     /// Those of `calls` that are open streams.
     private var streams: [EtcdCallID: EtcdCall] = [:]
     private var serial: UInt32 = 0
+    /// The large requests of `calls`, and those of cancelled calls, which the request layer may still hold.
+    private var submittedBytes: Int = 0
+    private var cancelledBytes: Int = 0
     private var isDraining: Bool = false
     private var node: EtcdNodeState
     private var nodeAsked: UInt64 = MonotonicClock.now()
@@ -44,17 +47,14 @@ package final class EtcdCalls {
     package func begin(_ id: EtcdCallID, _ method: EtcdMethod, _ headers: EtcdHeaders) {
         guard transport != nil else { return }
         serial &+= 1
-        let call: EtcdCall = EtcdCall(id, serial: serial, method, headers)
+        let call: EtcdCall = EtcdCall(id, serial: serial, method, headers, tracer: service.tracer)
         calls[id] = call
-        if let tracer = service.tracer, let parent = headers.traceParent {
-            call.trace = tracer.caller(["traceparent": .string(parent)] as Metadata, GRPCTraceExtractor())
-        }
         guard method != .authenticate else { return open(call) }
         let field: String? = service.authenticator.isActive ? call.authorization : nil
         guard let caller = service.authenticator.knownCaller(field, on: connection) else {
             return identify(call, by: field)
         }
-        call.caller = caller
+        call.identify(as: caller)
         open(call)
     }
 
@@ -86,7 +86,7 @@ package final class EtcdCalls {
     /// The client sends no more, and all its messages were delivered.
     package func endInput(of id: EtcdCallID) {
         guard let call = calls[id] else { return }
-        call.isInputOver = true
+        call.endInput()
         switch call.stage {
         case .reading: refuse(call, EtcdError.noMessage)
         case .renewing(let renewals): renewals.endInput()
@@ -96,7 +96,8 @@ package final class EtcdCalls {
 
     /// Forgets a call that is gone.
     package func cancel(_ id: EtcdCallID) {
-        guard let call = calls.removeValue(forKey: id), call.method.isStream else { return }
+        guard let call = calls.removeValue(forKey: id) else { return }
+        guard call.method.isStream else { return releaseRequest(ofCancelled: call) }
         streams[id] = nil
         if case .renewing(let renewals) = call.stage { renewals.close() }
         if case .watching(let watches) = call.stage { watches.close() }
@@ -135,7 +136,7 @@ extension EtcdCalls {
         let identified: @Sendable (Result<Caller, AccessRefusal>) -> Void = callback(for: call) { [self] result in
             switch result {
             case .success(let caller):
-                call.caller = caller
+                call.identify(as: caller)
                 openLate(call)
             case .failure(let refusal): refuse(call, EtcdError.status(of: refusal))
             }
@@ -148,25 +149,27 @@ extension EtcdCalls {
     private func open(_ call: EtcdCall) {
         guard let transport else { return }
         let needsHistory: Bool = call.method.needsHistory && !call.headers.acceptsNoHistory
-        // No call is refused for what the node said earlier.
-        let isInDoubt: Bool = (needsHistory && node.history != .on) || node.leader == 0
+        // No call is refused, and `hasleader` is not judged, by what the node said earlier.
+        let isInDoubt: Bool = (needsHistory && node.history != .on) || call.headers.requiresLeader
         if isInDoubt || call.begun > nodeAsked + Self.stateNanoseconds { askNode() }
-        if call.headers.requiresLeader, node.leader == 0 { return refuse(call, EtcdError.noLeader) }
+        if call.headers.requiresLeader, node.leader == 0 {
+            guard !isDraining, call.pauseForLeader() else { return refuse(call, EtcdError.noLeader) }
+            return later(call, in: EtcdLimits.holdPauseNanoseconds) { $0.openLate(call) }
+        }
         if needsHistory, let failure = node.historyFailure {
             guard node.history == .starting, call.mayWait, !isDraining else { return refuse(call, failure) }
             return later(call, in: EtcdLimits.holdPauseNanoseconds) { $0.openLate(call) }
         }
-        guard call.method.isStream else { return call.stage = .reading }
+        guard call.method.isStream else { return call.enter(.reading) }
         guard !isDraining else { return refuse(call, EtcdError.stopped) }
         let id: EtcdCallID = call.id
         streams[id] = call
         if call.method == .watch {
             count(call, .ok)
-            call.stage = .watching(
-                service.watches.open(id, headers: call.headers, caller: call.caller, transport: transport, on: loop) {
-                    [self] in cancel(id)
-                })
-            return
+            let watches: EtcdWatchStream = service.watches.open(
+                id, headers: call.headers, caller: call.caller, transport: transport, on: loop
+            ) { [self] in cancel(id) }
+            return call.enter(.watching(watches))
         }
         let outlet: LeaseRenewals.Outlet = LeaseRenewals.Outlet(
             transport: transport,
@@ -174,9 +177,9 @@ extension EtcdCalls {
                 if MonotonicClock.now() > nodeAsked + Self.stateNanoseconds { askNode() }
                 return node.header(revision: max(revision, 1))
             }, finish: { [self] failure in finish(call, failure) })
-        call.stage = .renewing(
-            LeaseRenewals(
-                id, caller: call.caller, requests: requests, metrics: service.operations.lease, outlet: outlet))
+        let renewals: LeaseRenewals = LeaseRenewals(
+            id, caller: call.caller, requests: requests, metrics: service.operations.lease, outlet: outlet)
+        call.enter(.renewing(renewals))
     }
 
     /// Opens a call for which the transport may hold messages.
@@ -194,11 +197,12 @@ extension EtcdCalls {
 
 extension EtcdCalls: KeyClient {
     private func perform(_ call: EtcdCall, _ message: [UInt8]) throws(RPCError) {
-        call.receivedBytes = message.count
+        call.noteRequest(bytes: message.count)
         if let operation = try call.method.operation(for: message, session: call.headers.session) {
+            try admit(operation, of: call)
             return submit(operation, of: call, attemptBegun: call.begun)
         }
-        call.stage = .answering
+        call.enter(.answering)
         let reply: @Sendable (EtcdService.Reply) -> Void = callback(for: call) { [self] result in
             switch result {
             case .success(let response):
@@ -213,9 +217,34 @@ extension EtcdCalls: KeyClient {
         Task { [service, connection] in reply(await service.signIn(message, on: connection)) }
     }
 
+    /// Counts a large request, which may wait long: for room, for a reader or for a leader.
+    private func admit(_ operation: KeyOperation, of call: EtcdCall) throws(RPCError) {
+        // The parts of a transaction take more memory than their text.
+        let bytes: Int = call.method == .txn ? max(call.receivedBytes, operation.byteCount) : call.receivedBytes
+        guard bytes > EtcdLimits.smallRequestBytesMax else { return }
+        let canWrite: Bool = if case .keyspace(let request, _, _) = operation { request.canWrite } else { true }
+        let limit: Int = canWrite ? EtcdLimits.submittedBytesMax : EtcdLimits.submittedBytesMaxForReads
+        guard submittedBytes + bytes <= limit else { throw EtcdMethod.tooManyRequests }
+        submittedBytes += bytes
+        call.noteSubmitted(bytes: bytes)
+    }
+
+    /// A read waits for room also after its call has gone. Resuming the reads drops it.
+    private func releaseRequest(ofCancelled call: EtcdCall) {
+        let bytes: Int = call.drainSubmittedBytes()
+        submittedBytes -= bytes
+        cancelledBytes += bytes
+        guard cancelledBytes >= EtcdLimits.cancelledBytesMax else { return }
+        cancelledBytes = 0
+        loop.assumeIsolated().execute {
+            self.requests.resume(self)
+            self.transport?.flush()
+        }
+    }
+
     /// A Range counts once, with its first page.
     private func submit(_ operation: KeyOperation, of call: EtcdCall, attemptBegun begun: UInt64) {
-        call.stage = .submitted(operation)
+        call.enter(.submitted(operation))
         var request: KeyRequest = KeyRequest(
             from: self, tag: call.tag, caller: call.caller,
             operation: call.gathered == nil ? service.operations.of(operation) : nil,
@@ -272,14 +301,7 @@ extension EtcdCalls: KeyClient {
             guard query.limit > 0, !page.records.isEmpty else { throw EtcdError.historyIsOff }
             return answer(call, try call.method.response(to: request, result.outcome, header: header))
         }
-        let range: GatheredRange
-        if let begun = call.gathered {
-            range = begun
-        } else {
-            range = try GatheredRange(query, header: header, service: service)
-        }
-        call.gathered = range
-        try range.add(page)
+        let range: GatheredRange = try call.gather(page, of: query, header: header, service: service)
         guard let next = range.next else {
             let response: [UInt8] = range.drainResponse()
             transport?.keep(range, untilSent: call.id)
@@ -357,6 +379,7 @@ extension EtcdCalls {
     }
 
     private func finish(_ call: EtcdCall, _ failure: RPCError?) {
+        submittedBytes -= call.drainSubmittedBytes()
         cancel(call.id)
         transport?.finish(call.id, with: failure)
     }

@@ -16,6 +16,13 @@ enum EtcdLimits {
     static let answerBytesMax: Int = 256 * 1024 * 1024
     /// The keys and values that a node holds for Ranges of several pages, until their answers are sent.
     static let gatheredBytesMax: Int = 2 * answerBytesMax
+    /// The unanswered requests of one connection, beyond which a further one is refused: one that can write, and one
+    /// that only reads. A small one is neither counted nor refused.
+    static let submittedBytesMax: Int = 256 * 1024 * 1024
+    static let submittedBytesMaxForReads: Int = 64 * 1024 * 1024
+    static let smallRequestBytesMax: Int = 16 * 1024
+    /// The requests of cancelled calls that may stay among a connection's waiting reads.
+    static let cancelledBytesMax: Int = 4 * 1024 * 1024
     /// How long one page of a Range may take, if the client's deadline allows it.
     static let rangeNanosecondsMax: UInt64 = 300_000_000_000
     /// Shorter leases are raised to this, as etcd does with its default timing.

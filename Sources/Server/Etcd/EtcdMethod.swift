@@ -1,5 +1,6 @@
 // The methods of etcd's API that Strata serves. All others answer UNIMPLEMENTED.
 package import GRPCCore
+import StrataProtocol
 
 /// One method of the package `etcdserverpb`.
 package enum EtcdMethod: CaseIterable, Sendable {
@@ -13,6 +14,8 @@ package enum EtcdMethod: CaseIterable, Sendable {
     /// The answer to a message beyond ``requestBytesMax``. Kubernetes knows it by its code and its first words.
     package static let tooLarge: RPCError = RPCError(
         code: .resourceExhausted, message: "grpc: received message larger than max (\(EtcdLimits.messageBytesMax))")
+    /// The answer to a request that was not applied because its connection holds too much.
+    package static let tooManyRequests: RPCError = EtcdError.tooManyRequests.coded(.errorNotEnoughReplicas)
 
     package var path: String {
         switch self {

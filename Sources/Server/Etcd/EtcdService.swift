@@ -18,6 +18,8 @@ package final class EtcdService: Sendable {
     let tracer: TraceFile?
     /// What the node's ``GatheredRange``s hold.
     let gatheredBytes: Atomic<Int> = Atomic(0)
+    /// The shares of all ``UnsentBytes``.
+    let unsentBytes: Atomic<Int> = Atomic(0)
     private let status: OperationMetrics
     private let signIn: OperationMetrics
 

@@ -6,7 +6,7 @@ package import GRPCCore
 /// Names a call among those of one transport.
 package typealias EtcdCallID = Int32
 
-/// The way out for a connection's calls. No method may call back into ``EtcdCalls``; each ignores a call that has ended.
+/// The way out for a connection's calls. No method may call back into ``EtcdCalls``; each ignores an ended call.
 package protocol EtcdTransport: AnyObject {
     /// Whether the call's client reads what it is sent. After `.full`, the transport calls ``EtcdCalls/resume()`` when
     /// there is room again, or when the call has gone.
@@ -26,11 +26,6 @@ package protocol EtcdTransport: AnyObject {
 
     /// Writes what is queued to the socket. Inside a call from the transport it is not needed.
     func flush()
-}
-
-extension EtcdTransport {
-    /// For a transport that has its own bounds on long answers and on the time for reading them.
-    package func keep(_ share: AnyObject, untilSent call: EtcdCallID) {}
 }
 
 /// The metadata of a call.

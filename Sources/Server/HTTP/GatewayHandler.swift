@@ -44,7 +44,9 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var isTurnDue: Bool = false
     /// Set while this handler runs: a write can make the handler before it pass on more input.
     private var isOccupied: Bool = false
-    private var unsentBytes: Int = 0
+    /// Made at the gateway's first request.
+    private var unsent: UnsentBytes?
+    private var answerShare: AnyObject?
     private var needsFlush: Bool = false
     private var readerDeadline: Scheduled<Void>?
 
@@ -54,11 +56,14 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
         self.isLast = isLast
     }
 
+    private var unsentBytes: Int { unsent?.count ?? 0 }
+
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
         waiting.removeAll()
+        (unsent, answerShare) = (nil, nil)
         readerDeadline.take()?.cancel()
         calls.take()?.close()
     }
@@ -139,6 +144,7 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let calls: GatewayCalls =
             self.calls ?? GatewayCalls(service, connection: self, accepted: connection, on: context.eventLoop)
         self.calls = calls
+        if unsent == nil { unsent = UnsentBytes(service) }
         isReading = true
         expectsContinue = head.headerFields[.expect] != nil
         let authenticator: Authenticator = service.authenticator
@@ -183,7 +189,8 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func didSend(_ bytes: Int) {
         let wasFull: Bool = isFull
-        unsentBytes -= bytes
+        unsent?.change(by: -bytes)
+        if !isFull { answerShare = nil }
         if readerDeadline != nil {
             readerDeadline.take()?.cancel()
             watchReader()
@@ -192,10 +199,17 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if wasFull || !waiting.isEmpty { resumeInput() }
     }
 
-    private func watchReader() {
+    /// - Parameter waited: the time since a write was last completed.
+    private func watchReader(waited: TimeAmount = .zero) {
         guard unsentBytes > 0, readerDeadline == nil, let context else { return }
-        readerDeadline = context.eventLoop.assumeIsolated().scheduleTask(in: HTTPConnectionHandler.flushTimeMax) {
-            () -> Void in self.context?.close(promise: nil)
+        let pause: TimeAmount = .seconds(Int64(UnsentBytes.holdSecondsMax))
+        readerDeadline = context.eventLoop.assumeIsolated().scheduleTask(in: pause) { () -> Void in
+            if waited + pause >= HTTPConnectionHandler.flushTimeMax || self.unsent?.isOverBudget == true {
+                self.context?.close(promise: nil)
+            } else {
+                self.readerDeadline = nil
+                self.watchReader(waited: waited + pause)
+            }
         }
     }
 }
@@ -215,8 +229,12 @@ extension GatewayHandler: GatewayConnection {
         // This stands for the head and the last chunk, so that an answer without a body counts too.
         case .end: bytes = 128
         }
-        unsentBytes += bytes
+        unsent?.change(by: bytes)
         context.write(wrapOutboundOut(part)).assumeIsolated().whenComplete { _ in self.didSend(bytes) }
+    }
+
+    func keep(_ share: AnyObject) {
+        if isFull { answerShare = share }
     }
 
     func flush() {

@@ -38,9 +38,8 @@ struct NodeStack {
         let authenticator = try Authenticator.ofNode(
             configuration, gate: gate, inbox: runtime.inbox, connections: connections, logger: logger)
         let layer = RequestLayer { gate.keyValue }
-        let etcd: EtcdService = EtcdService(
-            node: EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory), layer: layer,
-            authenticator: authenticator, metrics: metrics.requests)
+        let node: EtcdNode = EtcdNode(gate: gate, keepsHistory: configuration.keepsHistory)
+        let etcd: EtcdService = .init(node: node, layer: layer, authenticator: authenticator, metrics: metrics.requests)
         let fatal = FatalSignal(logger: logger)
         let group = MultiThreadedEventLoopGroup.singleton
         // Bind the peer listener before its port is advertised. A node without peers doesn't need it.

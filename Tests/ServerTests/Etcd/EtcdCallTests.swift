@@ -87,6 +87,27 @@ import Testing
         #expect(throws: EtcdError.tooManyRequests) { try etcd.range("k", "l") }
     }
 
+    @Test func largeRequestsThatWaitAreBoundedAndSmallOnesPass() throws {
+        let etcd = try SteppedEtcd()
+        let large = Txn(then: Array(repeating: .reading(String(repeating: "k", count: 16_000)), count: 120))
+        let bytes: [UInt8] = try large.serializedBytes()
+        var waiting: [EtcdCallID] = []
+        while waiting.count < 100 {
+            let id = etcd.begin(.txn)
+            etcd.transport.rooms[id] = .full
+            etcd.calls.receive(bytes, on: id)
+            etcd.run(milliseconds: 1)
+            if etcd.hasEnded(id) { break }
+            waiting.append(id)
+        }
+        try #require(waiting.count == EtcdLimits.submittedBytesMaxForReads / bytes.count)
+        #expect(try etcd.failure(.txn, large)?.message == EtcdError.tooManyRequests.message)
+        #expect(try etcd.range("a").count == 0)
+        try etcd.put("a", String(repeating: "x", count: 1 << 20))
+        etcd.calls.cancel(waiting[0])
+        for _ in 0..<2 { #expect(try etcd.failure(.txn, large) == nil) }
+    }
+
     @Test func eachOperationOfATransactionHasTheRevisionThatItSaw() throws {
         let etcd = try SteppedEtcd()
         var request = Txn(then: [.reading("a"), .deleting("b"), .nesting([.putting("a")]), .reading("a")])
@@ -198,6 +219,20 @@ import Testing
         let written: [Etcdserverpb_PutResponse] = try etcd.responses(of: id)
         #expect(written.map(\.header.revision) == [2])
         #expect(try etcd.range("a", "z").keyTexts == ["a"])
+    }
+
+    @Test func aNewWatchStreamWithHasLeaderOutlastsAnElection() throws {
+        let etcd = try SteppedEtcd()
+        etcd.source.change { $0.leader = 0 }
+        let refused = etcd.begin(.watch, ["hasleader": "true"])
+        etcd.run(milliseconds: 2900)
+        let resumed = etcd.begin(.watch, ["hasleader": "true"])
+        #expect(!etcd.hasEnded(refused))
+        etcd.run(milliseconds: 200)
+        #expect(etcd.transport.ends[refused] == EtcdError.noLeader && !etcd.calls.wantsMessage(on: resumed))
+        etcd.source.change { $0.leader = 1 }
+        etcd.run(milliseconds: 60)
+        #expect(etcd.transport.resumed == [resumed] && etcd.calls.wantsMessage(on: resumed))
     }
 
     @Test func aStoppingNodeHoldsNothing() throws {

@@ -8,6 +8,7 @@ import NIOEmbedded
 import NIOPosix
 import ServiceLifecycle
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import EtcdFrontEnd
@@ -63,10 +64,11 @@ import Testing
         let store = WatchedStore(ringBytes: WatchLimits.ringBytes)
         let channel = EmbeddedChannel()
         let socket = Socket()
+        let service: EtcdService
 
         init(problem: String? = nil) throws {
             let store = store
-            let service = EtcdService(
+            service = EtcdService(
                 node: Node(problem: problem), layer: RequestLayer { .success(store) }, authenticator: .off,
                 metrics: RequestMetrics())
             try channel.pipeline.syncOperations.addHandler(socket)
@@ -225,6 +227,42 @@ import Testing
         #expect(statuses(wire.send(String(repeating: get("/version"), count: 1000))).count < 400)
         wire.channel.embeddedEventLoop.advanceTime(by: HTTPConnectionHandler.flushTimeMax)
         #expect(!wire.channel.isActive)
+    }
+
+    @Test func aClientThatDoesNotReadIsCutSoonWhileTheNodesBudgetIsSpent() throws {
+        let wire = try Wire()
+        defer { wire.finish() }
+        wire.send(post("/v3/watch", Self.watch))
+        wire.socket.isRead = false
+        wire.store.write(["a"], valueBytes: UnsentBytes.stepBytes)
+        wire.send()
+        let pause = TimeAmount.seconds(Int64(UnsentBytes.holdSecondsMax))
+        wire.channel.embeddedEventLoop.advanceTime(by: pause)
+        #expect(wire.channel.isActive && wire.service.unsentBytes.load(ordering: .relaxed) == UnsentBytes.stepBytes)
+        wire.service.unsentBytes.add(UnsentBytes.nodeBytesMax, ordering: .relaxed)
+        wire.channel.embeddedEventLoop.advanceTime(by: pause)
+        wire.send()
+        #expect(!wire.channel.isActive)
+        #expect(wire.service.unsentBytes.load(ordering: .relaxed) == UnsentBytes.nodeBytesMax)
+    }
+
+    @Test func aShareIsKeptUntilItsAnswerIsWritten() throws {
+        final class Share {}
+        let wire = try Wire()
+        defer { wire.finish() }
+        wire.send(post("/v3/watch", Self.watch))
+        wire.socket.isRead = false
+        wire.store.write(["a"], valueBytes: GatewayHandler.unsentBytesMax)
+        wire.send()
+        weak var share: Share?
+        do {
+            let made = Share()
+            share = made
+            try wire.channel.pipeline.syncOperations.handler(type: GatewayHandler.self).keep(made)
+        }
+        #expect(share != nil)
+        wire.socket.isRead = true
+        #expect(share == nil)
     }
 
     @Test(arguments: [(["P", "OST"], 0x50), (["G"], 0x47), (["P", "RI"], nil)] as [([String], UInt8?)])

@@ -1,12 +1,13 @@
 // etcd's calls on a gRPC connection whose client reads some of them and not others. The tests queue the answers.
 import Cluster
-import EtcdFrontEnd
 import GRPCCore
 import NIOCore
 import NIOEmbedded
 import SuiteTraits
+import Synchronization
 import Testing
 
+@testable import EtcdFrontEnd
 @testable import FrontEndKit
 @testable import GRPCFrontEnd
 
@@ -21,11 +22,14 @@ import Testing
         func membersLackingRoom(completion: @escaping @Sendable (Result<[UInt64], RequestError>) -> Void) {}
     }
 
+    private final class Share {}
+
+    private let service = EtcdService(
+        node: Node(), layer: RequestLayer { .success(FakeStore()) }, authenticator: .off, metrics: RequestMetrics())
+
     /// Opens the calls 1, 3, 5 and so on, whose windows are empty.
     private func open(_ methods: [EtcdMethod]) throws -> (GRPCWire, EtcdStreams) {
-        let layer = RequestLayer { .success(FakeStore()) }
-        let service = EtcdService(node: Node(), layer: layer, authenticator: .off, metrics: RequestMetrics())
-        let wire = try GRPCWire(layer, etcd: service, window: 0)
+        let wire = try GRPCWire(service.layer, etcd: service, window: 0)
         for (place, method) in methods.enumerated() {
             try wire.call(method.path, on: 1 + 2 * place, ByteBuffer(), isLast: false)
         }
@@ -40,6 +44,95 @@ import Testing
         }
         streams.flush()
         return count
+    }
+
+    /// Lets time pass on a connection that is alive, and returns the resets.
+    private func resets(on wire: GRPCWire, in seconds: Int) throws -> [String] {
+        for _ in 0..<seconds / 5 {
+            try wire.answerPing(1)
+            wire.wait(seconds: 5)
+        }
+        return try wire.sent().filter { $0.contains("reset") }.sorted()
+    }
+
+    @Test func answersThatAreNotReadAreDroppedWithTheirShares() throws {
+        let (wire, streams) = try open([.range, .range, .range, .leaseKeepAlive, .leaseKeepAlive])
+        let body = [UInt8](repeating: 2, count: 1 << 20)
+        weak var share: Share?
+        for call: EtcdCallID in [5, 3, 1] {
+            let made = Share()
+            share = made
+            streams.keep(made, untilSent: call)
+            streams.send([], body, on: call)
+            streams.finish(call, with: nil)
+        }
+        #expect(fill(7, of: streams, with: body) == 1)
+        #expect(try resets(on: wire, in: EtcdWatchLimits.stallSecondsMax + 5) == [] && share != nil)
+        // One client reads slowly, and one only pretends to.
+        try wire.grant(100_000, to: 3)
+        try wire.grant(10, to: 5)
+        #expect(try resets(on: wire, in: 10) == ["1 reset 2", "5 reset 2", "7 reset 2"])
+        #expect(share == nil && streams.room(forCall: 9) == .free)
+        try wire.finish()
+        #expect(service.unsentBytes.load(ordering: .relaxed) == 0)
+    }
+
+    @Test func aShareEndsWithItsAnswerThoughTheStreamStaysOpen() throws {
+        let (wire, streams) = try open([.range])
+        weak var share: Share?
+        do {
+            let made = Share()
+            share = made
+            streams.keep(made, untilSent: 1)
+        }
+        streams.send([], [1], on: 1)
+        streams.finish(1, with: nil)
+        #expect(share != nil)
+        try wire.grant(100, to: 1)
+        #expect(share == nil && wire.connection.session.streams.count == 1)
+        try wire.finish()
+    }
+
+    @Test func oneLongUnreadMessageLeavesRoomForOtherStreams() throws {
+        let (wire, streams) = try open([.leaseKeepAlive, .leaseKeepAlive])
+        #expect(fill(1, of: streams, with: [UInt8](repeating: 2, count: EtcdStreams.allStreamsBytesMax)) == 1)
+        #expect(streams.room(forCall: 3) == .free)
+        try wire.finish()
+    }
+
+    @Test func whileTheNodesBudgetIsSpentOnlyThoseWhoHoldItSuffer() throws {
+        let (wire, streams) = try open([.leaseKeepAlive, .leaseKeepAlive])
+        let (other, modest) = try open([.leaseKeepAlive])
+        service.unsentBytes.add(UnsentBytes.nodeBytesMax, ordering: .relaxed)
+        modest.send([], [1], on: 1)
+        #expect(fill(1, of: streams, with: [UInt8](repeating: 2, count: 1 << 20)) == 1)
+        #expect(streams.room(forCall: 3) == .full && modest.room(forCall: 1) == .free)
+        #expect(try resets(on: wire, in: 10) == ["1 reset 2"] && resets(on: other, in: 10) == [])
+        #expect(streams.room(forCall: 3) == .free)
+        #expect(service.unsentBytes.load(ordering: .relaxed) == UnsentBytes.nodeBytesMax)
+        try wire.finish()
+        try other.finish()
+    }
+
+    @Test func unreadAnswersOfWritesAreBounded() throws {
+        let (wire, streams) = try open(Array(repeating: .txn, count: 19))
+        let body = [UInt8](repeating: 2, count: EtcdStreams.writeBytesMax / 8)
+        for call in stride(from: EtcdCallID(1), through: 35, by: 2) {
+            streams.send([], call == 35 ? [1] : body, on: call)
+            streams.finish(call, with: nil)
+        }
+        try wire.write(ByteBuffer(message: []), on: 37, isLast: true)
+        #expect(try wire.sent().filter { $0.contains("status") } == ["33 status 13", "37 status 8"])
+        #expect(service.unsentBytes.load(ordering: .relaxed) == 2 * EtcdStreams.writeBytesMax)
+        try wire.finish()
+    }
+
+    @Test func aFirstStreamAfterTheDrainEndsAtOnce() throws {
+        let wire = try GRPCWire(service.layer, etcd: service, window: 0)
+        wire.channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain())
+        try wire.call(EtcdMethod.leaseKeepAlive.path, on: 1, ByteBuffer(), isLast: false)
+        #expect(try wire.sent().contains("1 status 14"))
+        try wire.finish()
     }
 
     @Test func aStreamThatIsNotReadHoldsLittleAndGetsItsStatus() throws {
@@ -66,12 +159,13 @@ import Testing
     }
 
     @Test func manyUnreadStreamsLeaveRoomForUnaryCalls() throws {
-        let (wire, streams) = try open([.range] + Array(repeating: .leaseKeepAlive, count: 40))
+        let (wire, streams) = try open([.range] + Array(repeating: .leaseKeepAlive, count: 140))
         let body = [UInt8](repeating: 2, count: 1 << 20)
-        let queued = (1...40).map { fill(EtcdCallID(1 + 2 * $0), of: streams, with: body) }.reduce(0, +)
-        #expect(queued == EtcdStreams.allStreamsBytesMax >> 20 && streams.room(forCall: 1) == .free)
+        let queued = (1...140).map { fill(EtcdCallID(1 + 2 * $0), of: streams, with: body) }.reduce(0, +)
+        #expect(queued == EtcdStreams.allStreamsBytesMax / EtcdStreams.streamBytesMax)
+        #expect(streams.room(forCall: 1) == .free)
         try wire.cancel(3)
-        #expect(streams.room(forCall: 81) == .free)
+        #expect(streams.room(forCall: 281) == .free)
         try wire.finish()
     }
 

@@ -1,12 +1,14 @@
 // One call of etcd's API, from its headers to its end.
 import Base
 import FrontEndKit
+import GRPCCore
+import KeyValue
 import Tracing
 
 /// The state of one call. ``EtcdCalls`` moves it from stage to stage.
 final class EtcdCall {
     enum Stage {
-        /// Its caller is being identified, or it waits for history to be turned on.
+        /// Its caller is being identified, or it waits for a leader or for history to be turned on.
         case opening
         /// A unary call waits for its message.
         case reading
@@ -24,27 +26,65 @@ final class EtcdCall {
     let method: EtcdMethod
     let headers: EtcdHeaders
     let begun: UInt64 = MonotonicClock.now()
-    var stage: Stage = .opening
-    var caller: Caller = .stranger
-    var trace: InstrumentationContext?
-    var receivedBytes: Int = 0
-    var isInputOver: Bool = false
+    private(set) var stage: Stage = .opening
+    private(set) var caller: Caller = .stranger
+    let trace: InstrumentationContext?
+    private(set) var receivedBytes: Int = 0
+    private(set) var isInputOver: Bool = false
     /// Set for a Range that needs more than one page.
-    var gathered: GatheredRange?
+    private(set) var gathered: GatheredRange?
+    private var leaderlessNanoseconds: Int64 = 0
+    private var submittedBytes: Int = 0
 
-    init(_ id: EtcdCallID, serial: UInt32, _ method: EtcdMethod, _ headers: EtcdHeaders) {
+    init(_ id: EtcdCallID, serial: UInt32, _ method: EtcdMethod, _ headers: EtcdHeaders, tracer: TraceFile?) {
         self.id = id
         self.method = method
         self.headers = headers
+        trace = headers.traceParent.flatMap { parent in
+            tracer?.caller(["traceparent": .string(parent)] as Metadata, GRPCTraceExtractor())
+        }
         tag = UInt64(serial) << 32 | UInt64(UInt32(bitPattern: id))
     }
 
     static func id(ofTag tag: UInt64) -> EtcdCallID { EtcdCallID(truncatingIfNeeded: tag) }
 
+    func enter(_ next: Stage) { stage = next }
+
+    func identify(as known: Caller) { caller = known }
+
+    func noteRequest(bytes: Int) { receivedBytes = bytes }
+
+    /// Notes what the request counts against ``EtcdLimits/submittedBytesMax``.
+    func noteSubmitted(bytes: Int) { submittedBytes = bytes }
+
+    func drainSubmittedBytes() -> Int { exchange(&submittedBytes, with: 0) }
+
+    func endInput() { isInputOver = true }
+
+    /// Adds a page to the call's range, which the first page begins.
+    func gather(
+        _ page: RangePage, of query: RangeQuery, header: EtcdResponseHeader, service: EtcdService
+    ) throws(RPCError) -> GatheredRange {
+        let range: GatheredRange =
+            if let gathered { gathered } else { try GatheredRange(query, header: header, service: service) }
+        gathered = range
+        try range.add(page)
+        return range
+    }
+
     /// Whether there is time for a pause and another attempt.
     var mayWait: Bool {
         let limit: UInt64 = min(headers.timeout ?? .max, EtcdLimits.holdNanoseconds)
         return MonotonicClock.now() - begun + 2 * UInt64(EtcdLimits.holdPauseNanoseconds) < limit
+    }
+
+    /// Counts a pause of a call with `hasleader` that has found no leader; false if it is to be refused instead.
+    /// Clients resume their watches the moment that a leader dies, and give them up for good at "no leader". So a new
+    /// Watch stream outlasts an election as an open one does.
+    func pauseForLeader() -> Bool {
+        leaderlessNanoseconds += EtcdLimits.holdPauseNanoseconds
+        let limit: Int64 = Int64(EtcdWatchLimits.leaderlessSecondsMax) * 1_000_000_000
+        return method == .watch && leaderlessNanoseconds <= limit
     }
 
     /// Nil for a call without credentials. etcd's `token` has no scheme.

@@ -12,6 +12,8 @@ package protocol GatewayConnection: AnyObject {
     /// Whether too much is unsent. The connection calls ``GatewayCalls/resume()`` when that has ended.
     var isFull: Bool { get }
     func write(_ part: HTTPResponsePart)
+    /// Keeps the share of a budget that stands for the answer just written, while the connection is full.
+    func keep(_ share: AnyObject)
     func flush()
     /// Asks for more input, which the connection delivers in a later turn of the loop.
     func resumeInput()
@@ -26,6 +28,7 @@ package final class GatewayCalls {
         var request: [UInt8]?
         /// The response of a unary call until the call has succeeded.
         var response: ByteBuffer?
+        var share: AnyObject?
         var isAnswering: Bool = false
         var deadline: Scheduled<Void>?
     }
@@ -260,6 +263,10 @@ extension GatewayCalls: EtcdTransport {
         writeLine(line)
     }
 
+    package func keep(_ share: AnyObject, untilSent call: EtcdCallID) {
+        if call == id { self.call?.share = share }
+    }
+
     package func finish(_ call: EtcdCallID, with failure: RPCError?) {
         guard call == id, let ended: Call = self.call else { return }
         if ended.route.method.isStream {
@@ -269,6 +276,7 @@ extension GatewayCalls: EtcdTransport {
             refuse(failure)
         } else {
             answer(.ok, ended.response ?? ByteBuffer(staticString: "{}"))
+            if let share: AnyObject = ended.share { connection?.keep(share) }
         }
         forgetCall()
         connection?.resumeInput()

@@ -26,8 +26,6 @@ final class HTTP2Stream {
     let id: Int32
     /// The delegate's own.
     var call: CallState = CallState()
-    /// Whether the client's cancelling counts against ``FloodGuard/cheapCancelsMax``, and only until the first answer.
-    var isCheapToCancel: Bool = false
     fileprivate(set) var isInputOpen: Bool = true
     fileprivate(set) var hasSentHeaders: Bool = false
 
@@ -241,6 +239,14 @@ extension HTTP2Session {
         return bytes
     }
 
+    /// Drops all that a stream has queued, after its reset. It is closed only when the socket takes that frame.
+    /// - Returns: the bytes.
+    func dropOutbox(of stream: HTTP2Stream) -> Int {
+        let bytes: Int = exchange(&stream.outbox, with: Outbox()).byteCount
+        unsentBytes -= bytes
+        return bytes
+    }
+
     func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
         stream.hasEnded = true
         check(nghttp2_submit_rst_stream(session, 0, stream.id, code.rawValue))
@@ -430,7 +436,8 @@ extension HTTP2Session {
         guard let stream: HTTP2Stream = streams.removeValue(forKey: id) else { return }
         unsentBytes -= stream.outbox.byteCount
         delegate?.streamClosed(stream)
-        if stream.hasEnded || (stream.isCheapToCancel && stream.hasSentData) { return }
-        if !floods.allowsCancel(isCheap: stream.isCheapToCancel) { refuse(.enhanceYourCalm, "too_many_resets") }
+        let isCheap: Bool = stream.call.isCheapToCancel
+        if stream.hasEnded || (isCheap && stream.hasSentData) { return }
+        if !floods.allowsCancel(isCheap: isCheap) { refuse(.enhanceYourCalm, "too_many_resets") }
     }
 }

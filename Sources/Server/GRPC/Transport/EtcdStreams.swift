@@ -1,7 +1,8 @@
 // Carries the calls of etcd's API on one gRPC connection, as whole messages to and from ``EtcdCalls``.
 //
 // A client may stop reading one stream and go on with the others. So each stream has room of its own, streams and
-// unary calls are counted apart, and no single call can use up the connection's room.
+// unary calls are counted apart, and no single call can use up the connection's room. What a client does not
+// read for long is dropped, with its stream.
 import EtcdFrontEnd
 import FrontEndKit
 import GRPCCore
@@ -11,6 +12,8 @@ import NIOCore
 struct EtcdInput {
     fileprivate var messages: MessageReader
     fileprivate var hasEnded: Bool = false
+
+    fileprivate mutating func end() { hasEnded = true }
 
     mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
         do throws(RPCError) {
@@ -28,13 +31,28 @@ final class EtcdStreams {
     static let streamBytesMax: Int = 256 * 1024
     static let allStreamsBytesMax: Int = 32 * 1024 * 1024
     static let unaryBytesMax: Int = 4 * 1024 * 1024
+    /// Writes don't wait for room. With this much of their answers unsent, further ones are refused; with twice as
+    /// much, those under way lose their answers, unless these are small.
+    static let writeBytesMax: Int = 64 * 1024 * 1024
+    static let smallAnswerBytesMax: Int = 4096
+    /// How long a client may not read a call. A watch ends earlier, and its client may still take the status.
+    static let stallSecondsMax: Int = 70
+
+    private static let answerDropped: RPCError = RPCError(
+        code: .internalError,
+        message: "the request was carried out, but its answer is dropped: the connection has too many unread answers")
 
     private let connection: GRPCConnection
     private let session: HTTP2Session
     /// Nil once the connection is closed.
     private var calls: EtcdCalls?
 
+    private let unsent: UnsentBytes
+    /// A stream counts with at most `streamBytesMax` in the first, and whole in the second.
     private var allStreamsBytes: Int = 0
+    private var wholeStreamsBytes: Int = 0
+    /// Of Put, DeleteRange and Txn. They count as unary too.
+    private var writeBytes: Int = 0
     private var unaryBytes: Int = 0
     /// The unary call that is left out of `unaryBytes`.
     private var longAnswer: EtcdCallID?
@@ -49,19 +67,23 @@ final class EtcdStreams {
     init(_ connection: GRPCConnection, _ service: EtcdService) {
         self.connection = connection
         session = connection.session
+        unsent = UnsentBytes(service)
         calls = EtcdCalls(service, connection: connection.accepted, transport: self, on: connection.loop)
     }
 
     func drain() { calls?.drain() }
 
-    func close() { calls.take()?.close() }
+    func close() {
+        calls.take()?.close()
+        unsent.change(by: -unsent.count)
+    }
 }
 
 // MARK: - Requests
 
 extension EtcdStreams {
     func begin(_ method: EtcdMethod, _ headers: EtcdHeaders, on stream: HTTP2Stream) {
-        stream.call.etcd = EtcdInput(messages: MessageReader(bytesMax: method.requestBytesMax))
+        stream.call.begin(method, EtcdInput(messages: MessageReader(bytesMax: method.requestBytesMax)))
         calls?.begin(stream.id, method, headers)
     }
 
@@ -71,6 +93,9 @@ extension EtcdStreams {
         while stream.call.etcd?.messages.hasMessage == true, calls.wantsMessage(on: stream.id),
             let message: [UInt8] = stream.call.etcd?.messages.next()
         {
+            if writeBytes >= Self.writeBytesMax, stream.carriesWrite {
+                return connection.fail(stream, EtcdMethod.tooManyRequests)
+            }
             calls.receive(message, on: stream.id)
         }
         guard let buffered: Int = stream.call.etcd?.messages.bufferedBytes else { return }
@@ -82,7 +107,7 @@ extension EtcdStreams {
             }
         } else if stream.call.etcd?.messages.hasMessage == false, stream.call.etcd?.hasEnded == false {
             if stream.call.etcd?.messages.isInMessage == true { return connection.fail(stream, MessageReader.cutShort) }
-            stream.call.etcd?.hasEnded = true
+            stream.call.etcd?.end()
             calls.endInput(of: stream.id)
         }
     }
@@ -108,15 +133,51 @@ extension EtcdStreams {
 // MARK: - Room
 
 extension EtcdStreams {
-    /// A full stream resumes at half of its limit, so that a slow client does not wake it for each frame.
     func noteSent(_ bytes: Int, on stream: HTTP2Stream) {
+        stream.call.noteSent(bytes, left: stream.unsentBytes)
+        release(bytes, of: stream, left: stream.unsentBytes)
+    }
+
+    /// Resets the streams that are not read. Go's clients resume a watch after INTERNAL_ERROR, but not after CANCEL.
+    func tick() {
+        guard unsent.count > 0 else { return }
+        let secondsMax: Int = unsent.isOverBudget ? UnsentBytes.holdSecondsMax : Self.stallSecondsMax
+        for stream in session.streams.values where stream.unsentBytes > 0 {
+            guard case .etcd = stream.call.route,
+                stream.call.noteStall(tickSeconds: ConnectionControl.tickSeconds) >= secondsMax
+            else { continue }
+            connection.reset(stream, .internalError)
+            noteSent(session.dropOutbox(of: stream), on: stream)
+        }
+        // Other connections may have made room in the node's budget.
+        if streamsLackRoom, streamsHaveRoom {
+            streamsLackRoom = false
+            resumeLater()
+        }
+    }
+
+    private var streamsHaveRoom: Bool {
+        wholeStreamsBytes < Self.streamBytesMax || (allStreamsBytes < Self.allStreamsBytesMax && !unsent.isOverBudget)
+    }
+
+    /// Counts a change of a stream's unsent bytes, of which it now has `left`.
+    private func count(_ change: Int, of stream: HTTP2Stream, left: Int) {
+        unsent.change(by: change)
+        if stream.carriesWrite { writeBytes += change }
+        guard stream.carriesEtcdStream else { return }
+        wholeStreamsBytes += change
+        allStreamsBytes += min(left, Self.streamBytesMax) - min(left - change, Self.streamBytesMax)
+    }
+
+    /// A full stream resumes at half of its limit, so that a slow client does not wake it for each frame.
+    private func release(_ bytes: Int, of stream: HTTP2Stream, left: Int) {
+        count(-bytes, of: stream, left: left)
         if stream.carriesEtcdStream {
-            allStreamsBytes -= bytes
-            if stream.unsentBytes <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
-            guard streamsLackRoom, allStreamsBytes < Self.allStreamsBytesMax else { return }
+            if left <= Self.streamBytesMax / 2, fullStreams.remove(stream.id) != nil { resumeLater() }
+            guard streamsLackRoom, streamsHaveRoom else { return }
             streamsLackRoom = false
         } else if longAnswer == stream.id {
-            if stream.unsentBytes == 0 { longAnswer = nil }
+            if left == 0 { longAnswer = nil }
             return
         } else {
             unaryBytes -= bytes
@@ -126,11 +187,7 @@ extension EtcdStreams {
         resumeLater()
     }
 
-    func noteClosed(_ stream: HTTP2Stream) {
-        noteSent(stream.unsentBytes, on: stream)
-        if longAnswer == stream.id { longAnswer = nil }
-        if fullStreams.remove(stream.id) != nil { resumeLater() }
-    }
+    func noteClosed(_ stream: HTTP2Stream) { release(stream.unsentBytes, of: stream, left: 0) }
 
     private func resumeLater() {
         guard !exchange(&isResumeDue, with: true) else { return }
@@ -152,7 +209,7 @@ extension EtcdStreams: EtcdTransport {
         } else if stream.unsentBytes >= Self.streamBytesMax {
             fullStreams.insert(call)
         } else {
-            guard allStreamsBytes >= Self.allStreamsBytesMax else { return .free }
+            if streamsHaveRoom { return .free }
             streamsLackRoom = true
         }
         return .full
@@ -160,23 +217,30 @@ extension EtcdStreams: EtcdTransport {
 
     func send(_ head: [UInt8], _ body: [UInt8], on call: EtcdCallID) {
         guard let stream: HTTP2Stream = openStream(call) else { return }
+        if writeBytes >= 2 * Self.writeBytesMax, stream.carriesWrite, head.count + body.count > Self.smallAnswerBytesMax
+        {
+            return finish(call, with: Self.answerDropped)
+        }
         let bytes: Int = session.send(head, body, on: stream)
-        if stream.carriesEtcdStream {
-            allStreamsBytes += bytes
-        } else if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
+        count(bytes, of: stream, left: stream.unsentBytes)
+        guard !stream.carriesEtcdStream else { return }
+        if longAnswer == nil, bytes >= Self.unaryBytesMax / 2 {
             longAnswer = call
         } else {
             unaryBytes += bytes
         }
     }
 
-    func keep(_ share: AnyObject, untilSent call: EtcdCallID) { openStream(call)?.call.answerShare = share }
+    func keep(_ share: AnyObject, untilSent call: EtcdCallID) { openStream(call)?.call.keep(share) }
 
     func finish(_ call: EtcdCallID, with failure: RPCError?) {
         guard let stream: HTTP2Stream = openStream(call) else { return }
-        stream.call.etcd = nil
+        _ = stream.call.etcd.take()
         guard let failure else { return connection.succeed(stream) }
-        if stream.unsentBytes > Self.streamBytesMax / 2 { noteSent(session.dropMessages(of: stream), on: stream) }
+        if stream.unsentBytes > Self.streamBytesMax / 2 {
+            let dropped: Int = session.dropMessages(of: stream)
+            release(dropped, of: stream, left: stream.unsentBytes)
+        }
         connection.finish(stream, with: failure)
     }
 
@@ -199,5 +263,13 @@ extension EtcdStreams: EtcdTransport {
 extension HTTP2Stream {
     fileprivate var carriesEtcdStream: Bool {
         if case .etcd(let method) = call.route { method.isStream } else { false }
+    }
+
+    /// Whether the call can write and return records.
+    fileprivate var carriesWrite: Bool {
+        switch call.route {
+        case .etcd(.put), .etcd(.deleteRange), .etcd(.txn): true
+        default: false
+        }
     }
 }

@@ -8,21 +8,6 @@ import GRPCCore
 import NIOCore
 import ServerConfig
 
-/// What a connection keeps for a stream.
-struct CallState {
-    /// It stays when the call has ended, and says whose count the stream's unsent bytes are in.
-    var route: CallRoute = .service
-    /// At most one of the three is set; none after the call has ended.
-    var key: KeyCall?
-    var etcd: EtcdInput?
-    var service: ServiceCall?
-    /// What the stream holds of the node's budgets.
-    var answerShare: AnyObject?
-    fileprivate var isStrangers: Bool = false
-    fileprivate var unfinishedBytes: Int = 0
-    fileprivate var unfinished: UnfinishedRequest = UnfinishedRequest()
-}
-
 /// The last handler of a connection. It lives on the connection's event loop.
 final class GRPCConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -44,6 +29,7 @@ final class GRPCConnection: ChannelInboundHandler {
     private var timer: RepeatedTask?
     private var isFlushing: Bool = false
     private var isClosing: Bool = false
+    private var isDraining: Bool = false
 
     /// - Parameter start: gives a call to its service.
     init(
@@ -95,6 +81,7 @@ extension GRPCConnection {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard event is ConnectionDrain else { return }
+        isDraining = true
         for stream in session.streams.values { stream.call.service?.cancel() }
         perform(control.beginEnding())
         etcd?.drain()
@@ -130,7 +117,7 @@ extension GRPCConnection {
         }
     }
 
-    /// Runs the keepalive, and resets calls whose client takes too long to send one message.
+    /// Runs the keepalive, and resets calls whose client takes too long to send one message, or to read.
     private func tick() {
         session.advance(seconds: ConnectionControl.tickSeconds)
         perform(control.tick())
@@ -141,8 +128,9 @@ extension GRPCConnection {
                 case .etcd: etcd?.awaitedMessage(on: stream)
                 case .service: stream.call.service?.awaitedMessage
                 }
-            if stream.call.unfinished.isOverdue(awaited, now: loop.now) { reset(stream, .cancel) }
+            if stream.call.isOverdue(awaited, now: loop.now) { reset(stream, .cancel) }
         }
+        etcd?.tick()
         flush()
     }
 
@@ -163,19 +151,19 @@ extension GRPCConnection {
 extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
         let call: CallHeaders = CallHeaders(headers)
-        stream.call.isStrangers = gate.beginStream(on: accepted)
+        if gate.beginStream(on: accepted) { stream.call.noteStranger() }
         if let rejection: ResponseFields = call.rejection { return finish(stream, with: rejection) }
         switch (call.route, etcdService) {
         case (.key(let method), _):
             let bytesMax: Int =
                 method == .pipeline ? KeyPipeline.requestBytesMax : requestBytesMax(isBulk: method == .put)
             if keys == nil { keys = KeyStreams(self, keyMethods) }
-            stream.call.route = call.route
             keys?.begin(KeyCall(method, call, trace: keyMethods.trace(in: headers), bytesMax: bytesMax), on: stream)
         case (.etcd(let method), let service?):
-            if etcd == nil { etcd = EtcdStreams(self, service) }
-            stream.call.route = call.route
-            stream.isCheapToCancel = !stream.call.isStrangers
+            if etcd == nil {
+                etcd = EtcdStreams(self, service)
+                if isDraining { etcd?.drain() }
+            }
             etcd?.begin(method, EtcdHeaders(headers, call), on: stream)
         default: beginServiceCall(headers, on: stream)
         }
@@ -237,9 +225,8 @@ extension GRPCConnection: HTTP2SessionDelegate {
 extension GRPCConnection {
     /// Sets a stream's part of the budget for unfinished messages. A message that arrives in one frame takes no lock.
     func hold(_ bytes: Int, for stream: HTTP2Stream) {
-        guard bytes != stream.call.unfinishedBytes else { return }
-        gate.changeUnfinishedBytes(by: bytes - stream.call.unfinishedBytes, of: accepted)
-        stream.call.unfinishedBytes = bytes
+        let change: Int = stream.call.setUnfinishedBytes(bytes)
+        if change != 0 { gate.changeUnfinishedBytes(by: change, of: accepted) }
     }
 
     /// Ends a call with the status OK, after its messages.
@@ -270,7 +257,7 @@ extension GRPCConnection {
         session.finish(stream, with: fields, stopsInput: stopsInput)
     }
 
-    private func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
+    func reset(_ stream: HTTP2Stream, _ code: HTTP2Code) {
         endCall(of: stream)
         session.reset(stream, code)
     }
@@ -297,7 +284,7 @@ extension GRPCConnection {
         let service = ServiceCall(path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted) {
             bound.eventLoop.execute { bound.value.sendOutput(of: id) }
         }
-        stream.call.service = service
+        stream.call.begin(service)
         start(service)
     }
 

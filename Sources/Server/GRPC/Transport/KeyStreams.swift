@@ -37,7 +37,7 @@ final class KeyStreams {
         let (authorization, accepted): (String?, AcceptedConnection) = (call.authorization, connection.accepted)
         call.caller = keys.authenticator.knownCaller(authorization, on: accepted)
         let isKnown: Bool = call.caller != nil
-        stream.call.key = call
+        stream.call.begin(call)
         guard !isKnown else { return }
         let bound = NIOLoopBound(self, eventLoop: connection.loop)
         Task { [authenticator = keys.authenticator, id = stream.id] in
@@ -50,7 +50,7 @@ final class KeyStreams {
         guard let stream = session.streams[id], stream.call.key != nil else { return }
         switch result {
         case .success(let caller):
-            stream.call.key?.caller = caller
+            stream.call.noteKeyCaller(caller)
             advance(stream)
         case .failure(let refusal): connection.fail(stream, RPCError(refusal))
         }
@@ -97,7 +97,7 @@ final class KeyStreams {
     }
 
     func endCall(of stream: HTTP2Stream) {
-        stream.call.key = nil
+        _ = stream.call.key.take()
         guard let pipeline = pipelines.removeValue(forKey: stream.id) else { return }
         pipelined -= pipeline.openCount
         noteSent(pipeline.heldBytes)
