@@ -30,7 +30,7 @@ extension StrataClient {
                 (address, options, session, sent) async throws -> Response in
                 try await self.call(method, request, at: address, options, session: session, sent: sent)
             }
-        } catch let error as ClientError where error.isAnswerTooLarge {
+        } catch  where error.isAnswerTooLarge {
             throw ClientError(
                 .unknown,
                 "the write may have been applied, but its answer is larger than responseBytesMax; raise that, "

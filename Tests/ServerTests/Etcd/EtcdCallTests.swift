@@ -229,7 +229,9 @@ import Testing
         let resumed = etcd.begin(.watch, ["hasleader": "true"])
         #expect(!etcd.hasEnded(refused))
         etcd.run(milliseconds: 200)
-        #expect(etcd.transport.ends[refused] == EtcdError.noLeader && !etcd.calls.wantsMessage(on: resumed))
+        #expect(
+            etcd.transport.ends[refused]??.message == EtcdError.noLeader.message
+                && !etcd.calls.wantsMessage(on: resumed))
         etcd.source.change { $0.leader = 1 }
         etcd.run(milliseconds: 60)
         #expect(etcd.transport.resumed == [resumed] && etcd.calls.wantsMessage(on: resumed))
