@@ -247,7 +247,7 @@ extension EtcdCalls: KeyClient {
         call.enter(.submitted(operation))
         var request: KeyRequest = KeyRequest(
             from: self, tag: call.tag, caller: call.caller,
-            operation: call.gathered == nil ? service.operations.of(operation) : nil,
+            operation: call.joined == nil ? service.operations.of(operation) : nil,
             receivedBytes: call.receivedBytes, begun: begun)
         (request.id, request.trace) = (call.headers.requestID, call.trace)
         if let timeout = call.headers.timeout {
@@ -292,16 +292,16 @@ extension EtcdCalls: KeyClient {
         let header: EtcdResponseHeader = node.header(
             revision: call.headers.acceptsNoHistory ? result.revision : max(result.revision, 1))
         guard call.method == .range, case .transaction(_, let results) = result.outcome,
-            case .range(let page)? = results.first, page.next != nil || call.gathered != nil,
+            case .range(let page)? = results.first, page.next != nil || call.joined != nil,
             case .transaction(let whole) = request, case .range(let query)? = whole.success.first,
-            query.isCutShort(page) || call.gathered != nil
+            query.isCutShort(page) || call.joined != nil
         else { return answer(call, try call.method.response(to: request, result.outcome, header: header)) }
         guard node.history == .on else {
             // The next page can't be read at the same revision. A client that reads in pages asks for it by itself.
             guard query.limit > 0, !page.records.isEmpty else { throw EtcdError.historyIsOff }
             return answer(call, try call.method.response(to: request, result.outcome, header: header))
         }
-        let range: GatheredRange = try call.gather(page, of: query, header: header, service: service)
+        let range: JoinedRange = try call.join(page, of: query, header: header, service: service)
         guard let next = range.next else {
             let response: [UInt8] = range.drainResponse()
             transport?.keep(range, untilSent: call.id)

@@ -15,7 +15,7 @@ enum EtcdLimits {
     /// The keys and values of the answer to a Range.
     static let answerBytesMax: Int = 256 * 1024 * 1024
     /// The keys and values that a node holds for Ranges of several pages, until their answers are sent.
-    static let gatheredBytesMax: Int = 2 * answerBytesMax
+    static let joinedBytesMax: Int = 2 * answerBytesMax
     /// The unanswered requests of one connection, beyond which a further one is refused: one that can write, and one
     /// that only reads. A small one is neither counted nor refused.
     static let submittedBytesMax: Int = 256 * 1024 * 1024

@@ -16,8 +16,8 @@ package final class EtcdService: Sendable {
     let watches: EtcdWatches
     let operations: KeyOperations
     let tracer: TraceFile?
-    /// What the node's ``GatheredRange``s hold.
-    let gatheredBytes: Atomic<Int> = Atomic(0)
+    /// What the node's ``JoinedRange``s hold.
+    let joinedBytes: Atomic<Int> = Atomic(0)
     /// The shares of all ``UnsentBytes``.
     let unsentBytes: Atomic<Int> = Atomic(0)
     private let status: OperationMetrics

@@ -1,4 +1,4 @@
-// Bodies of etcd's JSON gateway: cut into objects, whole and in pieces, and each translated to its message.
+// Bodies of etcd's JSON gateway: cut into objects, whole and in chunks, and each translated to its message.
 import NIOCore
 
 @testable import EtcdFrontEnd
@@ -10,8 +10,8 @@ func gatewayTargets() -> [FuzzTarget] {
             var bytes = Array(text.utf8)
             mutator.reshape(&bytes, donor: Array(mutator.pick(bodies).1.utf8))
             let whole = try objects(of: bytes, step: max(bytes.count, 1))
-            let pieces = try? objects(of: bytes, step: 1 + mutator.below(7))
-            precondition(whole == pieces, "the objects depend on how the bytes arrive")
+            let chunks = try? objects(of: bytes, step: 1 + mutator.below(7))
+            precondition(whole == chunks, "the objects depend on how the bytes arrive")
             guard let route = GatewayRoute.named(path[...]) else { preconditionFailure("a path has no route") }
             for object in whole { _ = try route.message(fromJSON: object) }
         }
@@ -29,9 +29,9 @@ private func objects(of bytes: [UInt8], step: Int) throws -> [[UInt8]] {
     var splitter = JSONSplitter(bytesMax: 4096)
     var objects: [[UInt8]] = []
     for start in stride(from: 0, to: bytes.count, by: step) {
-        var piece = ByteBuffer(bytes: bytes[start...].prefix(step))
-        while let object = try splitter.next(from: &piece) { objects.append(object) }
-        precondition(piece.readableBytes == 0 && splitter.heldBytes <= 4096)
+        var chunk = ByteBuffer(bytes: bytes[start...].prefix(step))
+        while let object = try splitter.next(from: &chunk) { objects.append(object) }
+        precondition(chunk.readableBytes == 0 && splitter.heldBytes <= 4096)
     }
     return objects
 }

@@ -63,7 +63,7 @@ import Testing
         for key in keys { try etcd.put(key, String(repeating: "x", count: 1_100_000)) }
         let id = etcd.begin(.range)
         try etcd.send(Etcdserverpb_RangeRequest("k", "l"), on: id)
-        while etcd.service.gatheredBytes.load(ordering: .relaxed) == 0, !etcd.hasEnded(id) { etcd.run(milliseconds: 1) }
+        while etcd.service.joinedBytes.load(ordering: .relaxed) == 0, !etcd.hasEnded(id) { etcd.run(milliseconds: 1) }
         etcd.node.holdsScans = true
         try etcd.put("k99")
         try #require(!etcd.hasEnded(id))
@@ -75,15 +75,15 @@ import Testing
         let last = try etcd.range("k", "k5") { ($0.limit, $0.sortOrder) = (7, .descend) }
         #expect(last.keyTexts == Array(keys.reversed().prefix(7)) && last.more && last.count == 10)
         etcd.run(milliseconds: 1)
-        #expect(etcd.service.gatheredBytes.load(ordering: .relaxed) > 17 * 1_100_000, "unsent answers count")
+        #expect(etcd.service.joinedBytes.load(ordering: .relaxed) > 17 * 1_100_000, "unsent answers count")
         etcd.transport.shares = []
-        #expect(etcd.service.gatheredBytes.load(ordering: .relaxed) == 0)
+        #expect(etcd.service.joinedBytes.load(ordering: .relaxed) == 0)
 
         #expect(throws: EtcdError.rangeTooLarge) { try etcd.range("k", "l") { $0.sortTarget = .mod } }
         #expect(try etcd.failure(.txn, Txn(then: [.reading("k", "l")])) == EtcdError.rangeTooLarge)
         let written: Etcdserverpb_TxnResponse = try etcd.ask(.txn, Txn(then: [.reading("k", "l"), .putting("z")]))
         #expect(written.responses[0].responseRange.more && written.responses[0].responseRange.count == 11)
-        etcd.service.gatheredBytes.store(EtcdLimits.gatheredBytesMax, ordering: .relaxed)
+        etcd.service.joinedBytes.store(EtcdLimits.joinedBytesMax, ordering: .relaxed)
         #expect(throws: EtcdError.tooManyRequests) { try etcd.range("k", "l") }
     }
 

@@ -122,8 +122,8 @@ import Testing
         var splitter = JSONSplitter(bytesMax: objects[0].utf8.count)
         var found: [String] = []
         for start in stride(from: 0, to: bytes.count, by: step) {
-            var piece = ByteBuffer(bytes: bytes[start...].prefix(step))
-            while let object = try splitter.next(from: &piece) { found.append(String(decoding: object, as: UTF8.self)) }
+            var chunk = ByteBuffer(bytes: bytes[start...].prefix(step))
+            while let object = try splitter.next(from: &chunk) { found.append(String(decoding: object, as: UTF8.self)) }
         }
         #expect(found == objects && splitter.heldBytes == 0)
     }
@@ -266,11 +266,11 @@ import Testing
     }
 
     @Test(arguments: [(["P", "OST"], 0x50), (["G"], 0x47), (["P", "RI"], nil)] as [([String], UInt8?)])
-    func theSecondByteTellsPOSTFromHTTP2(pieces: [String], byte: UInt8?) throws {
+    func theSecondByteTellsPOSTFromHTTP2(chunks: [String], byte: UInt8?) throws {
         var told: [UInt8?] = []
         let channel = EmbeddedChannel(handler: FirstByte { first, _ in told.append(first) })
-        for piece in pieces { try channel.writeInbound(ByteBuffer(string: piece)) }
-        #expect(try told == [byte] && channel.readInbound() == ByteBuffer(string: pieces.joined()))
+        for chunk in chunks { try channel.writeInbound(ByteBuffer(string: chunk)) }
+        #expect(try told == [byte] && channel.readInbound() == ByteBuffer(string: chunks.joined()))
     }
 
     /// The gateway, the routes of keys and Hummingbird each answer some.

@@ -19,7 +19,7 @@ final class SteppedWork: BlockingExecutor {
 
     func run(_ work: @escaping @Sendable () -> Void) { waiting.withLock { $0.append(work) } }
 
-    /// Runs one piece, counted round from the oldest. Returns false if there is none.
+    /// Runs one task, counted round from the oldest. Returns false if there is none.
     @discardableResult func step(_ place: Int = 0) -> Bool {
         let work = waiting.withLock { $0.isEmpty ? nil : $0.remove(at: place % $0.count) }
         work?()

@@ -32,7 +32,7 @@ final class EtcdCall {
     private(set) var receivedBytes: Int = 0
     private(set) var isInputOver: Bool = false
     /// Set for a Range that needs more than one page.
-    private(set) var gathered: GatheredRange?
+    private(set) var joined: JoinedRange?
     private var leaderlessNanoseconds: Int64 = 0
     private var submittedBytes: Int = 0
 
@@ -62,12 +62,12 @@ final class EtcdCall {
     func endInput() { isInputOver = true }
 
     /// Adds a page to the call's range, which the first page begins.
-    func gather(
+    func join(
         _ page: RangePage, of query: RangeQuery, header: EtcdResponseHeader, service: EtcdService
-    ) throws(RPCError) -> GatheredRange {
-        let range: GatheredRange =
-            if let gathered { gathered } else { try GatheredRange(query, header: header, service: service) }
-        gathered = range
+    ) throws(RPCError) -> JoinedRange {
+        let range: JoinedRange =
+            if let joined { joined } else { try JoinedRange(query, header: header, service: service) }
+        joined = range
         try range.add(page)
         return range
     }

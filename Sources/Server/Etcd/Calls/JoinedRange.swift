@@ -5,7 +5,7 @@ import KeyValue
 import Synchronization
 
 /// The answer to one Range while its pages are read.
-final class GatheredRange {
+final class JoinedRange {
     /// The next page to read; nil once the answer is whole.
     private(set) var next: RangeQuery?
     private let service: EtcdService
@@ -26,7 +26,7 @@ final class GatheredRange {
         writer.write(header)
     }
 
-    deinit { service.gatheredBytes.subtract(heldBytes, ordering: .relaxed) }
+    deinit { service.joinedBytes.subtract(heldBytes, ordering: .relaxed) }
 
     /// Gives up the `RangeResponse`, once there is no next page. It counts against the budget while this object lives.
     func drainResponse() -> [UInt8] { exchange(&writer, with: WireWriter()).bytes }
@@ -36,9 +36,9 @@ final class GatheredRange {
         guard var query = next.take() else { return }
         let bytes: Int = page.records.reduce(0) { $0 + $1.responseBytes }
         heldBytes += bytes
-        let heldByNode: Int = service.gatheredBytes.add(bytes, ordering: .relaxed).newValue
+        let heldByNode: Int = service.joinedBytes.add(bytes, ordering: .relaxed).newValue
         guard heldBytes <= EtcdLimits.answerBytesMax else { throw EtcdError.answerTooLarge }
-        guard heldByNode <= EtcdLimits.gatheredBytesMax else { throw EtcdError.tooManyRequests }
+        guard heldByNode <= EtcdLimits.joinedBytesMax else { throw EtcdError.tooManyRequests }
         for record in page.records { writer.write(2, record: record) }
         records += page.records.count
         if query.countsAll { total = page.count }
