@@ -135,6 +135,10 @@ extension ProcessTests {
             #expect(lost?.code == .unknown)
             #expect(try await client.record("large") != nil)
             await small.close()
+
+            let read = try #require(await client.record("large"))
+            #expect(try await client.put("large", "first", if: [.isUnchanged(read)]) != nil)
+            #expect(try await client.put("large", "second", if: [.isUnchanged(read)]) == nil)
             await client.close()
 
             let example = try Program(
