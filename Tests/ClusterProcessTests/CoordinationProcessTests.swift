@@ -126,15 +126,15 @@ extension ProcessTests {
             }
             #expect(old?.reason == .historyOff)
 
-            var options = client.options
-            options.responseBytesMax = 4096
-            let small = try StrataClient(endpoints: client.endpoints, options: options)
+            // Answers of 6 MiB fit the default of `responseBytesMax`, and those of 18 MiB do not.
+            try await client.put(Array("large".utf8), [UInt8](repeating: 1, count: 1 << 20))
+            let fitting = try await client.transaction(then: (0..<6).map { _ in .get("large") }).results.count
+            #expect(fitting == 6)
             let lost = await #expect(throws: ClientError.self) {
-                try await small.transaction(then: [.put("large", String(repeating: "x", count: 8192)), .get("large")])
+                try await client.transaction(then: [.put("lost", "x")] + (0..<18).map { _ in .get("large") }).revision
             }
             #expect(lost?.code == .unknown)
-            #expect(try await client.record("large") != nil)
-            await small.close()
+            #expect(try await client.record("lost") != nil)
 
             let read = try #require(await client.record("large"))
             #expect(try await client.put("large", "first", if: [.isUnchanged(read)]) != nil)
