@@ -123,7 +123,7 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if isReading, let calls { return feed(input, to: calls, context) }
         guard calls?.isBusy != true else { return input }
         switch input {
-        case .part(.head(let head)) where isLast || GatewayCalls.serves(head.path ?? ""):
+        case .part(.head(let head)) where isLast || isForGateway(head):
             guard passedCount == 0, !isFull else { return input }
             begin(head, context)
         case .part(let part):
@@ -138,6 +138,14 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
             if isLast { context.close(promise: nil) } else { context.fireErrorCaught(error) }
         }
         return nil
+    }
+
+    /// Only reads of `/version` are public. On a secured node the router gets the others, and asks for credentials.
+    private func isForGateway(_ head: HTTPRequest) -> Bool {
+        let target: String = head.path ?? ""
+        guard GatewayCalls.serves(target) else { return false }
+        let isRead: Bool = head.method == .get || head.method == .head
+        return isRead || !target.hasPrefix("/version") || !service.authenticator.isActive
     }
 
     private func begin(_ head: HTTPRequest, _ context: ChannelHandlerContext) {
