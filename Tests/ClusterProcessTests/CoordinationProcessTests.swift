@@ -125,7 +125,18 @@ extension ProcessTests {
                 try await client.page(of: .all, options: KeyReadOptions(revision: 2))
             }
             #expect(old?.reason == .historyOff)
+            await client.close()
 
+            let example = try Program(
+                Program.productsFolder + "/LockAndWatch", [client.endpoints[0]], folder: cluster.folder.path,
+                name: "example")
+            let lines = ["config/colour is green"] + (0...3).map { "config/workers is \($0)" }
+            #expect(try example.wait().output == lines.joined(separator: "\n") + "\n")
+        }
+
+        @Test func aWriteWhoseAnswerIsTooLargeHasAnUnknownOutcome() async throws {
+            let (cluster, client) = try start(size: 1)
+            defer { withExtendedLifetime(cluster) {} }
             // Answers of 6 MiB fit the default of `responseBytesMax`, and those of 18 MiB do not.
             try await client.put(Array("large".utf8), [UInt8](repeating: 1, count: 1 << 20))
             let fitting = try await client.transaction(then: (0..<6).map { _ in .get("large") }).results.count
@@ -140,12 +151,6 @@ extension ProcessTests {
             #expect(try await client.put("large", "first", if: [.isUnchanged(read)]) != nil)
             #expect(try await client.put("large", "second", if: [.isUnchanged(read)]) == nil)
             await client.close()
-
-            let example = try Program(
-                Program.productsFolder + "/LockAndWatch", [client.endpoints[0]], folder: cluster.folder.path,
-                name: "example")
-            let lines = ["config/colour is green"] + (0...3).map { "config/workers is \($0)" }
-            #expect(try example.wait().output == lines.joined(separator: "\n") + "\n")
         }
 
         @Test func aCommandRunsUnderALock() async throws {
