@@ -144,7 +144,7 @@ extension ProcessTests {
             let lost = await #expect(throws: ClientError.self) {
                 try await client.transaction(then: [.put("lost", "x")] + (0..<18).map { _ in .get("large") }).revision
             }
-            #expect(lost?.code == .unknown)
+            #expect(lost?.code == .unknown && lost?.description.contains("responseBytesMax") == true)
             #expect(try await client.record("lost") != nil)
 
             let read = try #require(await client.record("large"))

@@ -14,6 +14,10 @@ extension ClientError {
             self = known
         } else if hasCode {
             return nil
+        } else if error.code == .internalError, error.message.hasPrefix("Failed to decode message") {
+            // These are the words of gRPC's library for a message beyond the client's limit.
+            self.init(.invalid, Self.answerTooLargeText)
+            isTooLarge = true
         } else if [.outOfRange, .failedPrecondition, .notFound, .resourceExhausted].contains(error.code) {
             self.init(.invalid, error.message)
             isTooLarge = error.code == .resourceExhausted
@@ -41,8 +45,10 @@ extension ClientError {
         }
     }
 
-    /// Whether this client has dropped an answer. Only the words of gRPC's library tell that from a server's refusal.
-    var isAnswerTooLarge: Bool { isTooLarge && description.contains("configured maximum payload size") }
+    /// Whether this client has dropped an answer, as opposed to a server that has refused the request.
+    var isAnswerTooLarge: Bool { description == Self.answerTooLargeText }
+
+    private static let answerTooLargeText: String = "the answer is larger than responseBytesMax; raise it, or read less"
 
     static let leaseNotFound: ClientError = ClientError(
         .invalid, "the lease does not exist or has ended; grant a new one", reason: .leaseEnded)
