@@ -93,6 +93,9 @@ def share(part: Part, stage: Stage, client: Client, assignor: str | None) -> Non
 def static(part: Part, stage: Stage, client: Client) -> None:
     group = Group(stage, f"{client}-static")
     with group.member(client, instance="stays") as stays:
+        # So it leads. kafka-python joins twice if the answer comes between two polls, and a leader's second join asks
+        # for a rebalance. The part `coordination` restarts a leader.
+        stays.until("one member", lambda: group.divided(1))
         with group.member(client, instance="restarts") as restarts:
             found = restarts.until("two members", lambda: group.divided(2))
             group.deal(part, "static members share the records", stays, restarts)
