@@ -1,6 +1,7 @@
 """Kafka's clients behind one interface, so that each case runs with all of them. A setting that is None stays as the
 client has it by default."""
 import asyncio
+import contextlib
 import dataclasses
 import json
 import logging
@@ -264,6 +265,9 @@ class KafkaPython(Client):
     def consume(self, settings: Settings, topic: str, deliver: Callable[[Record], None], stop: threading.Event) -> None:
         consumer = kafka.KafkaConsumer(topic, **settings.python_consumer(self.assignors))
         try:
+            # If it learns of the partitions after it has joined, it joins again, and loses that assignment for good
+            # when the answer comes between two polls.
+            consumer.partitions_for_topic(topic)
             while not stop.is_set():
                 for found in sum(consumer.poll(POLL_SECONDS * 1000).values(), []):
                     deliver(_record(found.partition, found.offset, found.key, found.value, found.headers))
@@ -300,6 +304,10 @@ class Aiokafka(Client):
                 while not stop.is_set():
                     for found in sum((await consumer.getmany(timeout_ms=POLL_SECONDS * 1000)).values(), []):
                         deliver(_record(found.partition, found.offset, found.key, found.value, found.headers))
+                # While it stops it does not look for a coordinator that has moved, and repeats its last commit forever.
+                if settings.group and consumer.assignment():
+                    with contextlib.suppress(aiokafka.errors.CommitFailedError):
+                        await consumer.commit()
         asyncio.run(read())
 
 

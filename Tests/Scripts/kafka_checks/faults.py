@@ -97,7 +97,13 @@ def run(part: Part, stage: Stage, settings: Settings) -> None:
 def disturb(part: Part, stage: Stage, flows: list[Flow]) -> None:
     def go_on(when: str) -> None:
         for flow, count in [(flow, len(flow.sent)) for flow in flows]:
-            flow.reader.until(f"new records {when}", lambda flow=flow, count=count: flow.has_passed(count))
+            try:
+                flow.reader.until(f"new records {when}", lambda flow=flow, count=count: flow.has_passed(count))
+            except Failure as failure:
+                # Tells a producer that stands still from a consumer that does.
+                stored, read = (dict(collections.Counter(each.partition for each in records))
+                                for records in (stage.stored(flow.topic), list(flow.reader.records)))
+                raise Failure(f"{failure}; {len(flow.sent)} sent, by partition {stored} stored, {read} read") from None
 
     go_on("at the start")
     described = wait("a leader",
