@@ -22,6 +22,7 @@ public final class StrataClient: Sendable {
     let clock: ClientClock
     let pool: ConnectionPool
     let pipelines: KeyPipelines
+    let produceStreams: ProduceStreams = ProduceStreams()
     let routing = PartitionRouting()
     /// Caches each consumer group's coordinator, under the group's name and partition 0.
     let coordinators = PartitionRouting()

@@ -105,8 +105,14 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
         request: RPCAsyncSequence<Strata_V1_ProduceRequest, any Error>,
         response: RPCWriter<Strata_V1_ProduceResponse>, context: ServerContext
     ) async throws {
+        cluster.state.withLock { $0.produceStreams.begun += 1 }
+        defer { cluster.state.withLock { $0.produceStreams.ended += 1 } }
         for try await message in request {
             cluster.state.withLock { $0.streamedBatches += 1 }
+            if message.partition == cluster.state.withLock({ $0.silentPartition }) { continue }
+            if message.topic == cluster.state.withLock({ $0.forbiddenTopic }) {
+                throw RPCError(code: .permissionDenied, message: "as the test wants")
+            }
             while cluster.state.withLock({ $0.holdsBatches }) { try await Task.sleep(for: .milliseconds(1)) }
             if case .hang = cluster.hanging() { throw await cluster.hang(context) }
             try await response.write(try append(message))

@@ -76,6 +76,12 @@ final class FakeCluster: Sendable {
         var holdsBatches = false
         /// Batches of streams that have arrived, held or not.
         var streamedBatches = 0
+        /// Calls of ProduceStream that have begun, and those that have ended.
+        var produceStreams = (begun: 0, ended: 0)
+        /// Streams give no answer for this partition.
+        var silentPartition: UInt32?
+        /// A batch of this topic ends its stream, as a missing permission does.
+        var forbiddenTopic: String?
         /// Calls that got the step `hang`.
         var hangingCalls = 0
     }

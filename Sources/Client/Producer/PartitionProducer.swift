@@ -1,7 +1,7 @@
-// Pipelines record batches to a partition's leader over one stream, with a bounded number in flight, and follows leader
-// changes. A batch that certainly was not written is resent unchanged. A batch with an unknown outcome is resent only
-// if it has a sequence number, so that the cluster stores it once. A leader change may reorder batches without sequence
-// numbers.
+// Pipelines record batches to a partition's leader over a ``ProduceStream``, with a bounded number in flight, and
+// follows leader changes. A batch that certainly was not written is resent unchanged. A batch with an unknown outcome
+// is resent only if it has a sequence number, so that the cluster stores it once. A leader change may reorder batches
+// without sequence numbers.
 internal import Foundation
 internal import GRPCCore
 internal import StrataProtocol
@@ -43,8 +43,11 @@ public final class PartitionProducer: Sendable {
         var isFinished = false
         /// The current stream gets no more batches: it leads to the wrong server, or is being closed.
         var isStreamEnding = false
-        /// The stream's writer, while it waits for batches.
-        var feeder: CheckedContinuation<Void, Never>?
+        var seat: ProduceStream.Seat?
+        /// The stream will ask for the queued batches.
+        var isAnnounced: Bool = false
+        /// Other producers may use the current stream.
+        var isStreamShared: Bool = false
         var senders: [CheckedContinuation<Void, Never>] = []
         /// The number of senders that were given room and have not submitted their batch yet.
         var reserved = 0
@@ -53,6 +56,15 @@ public final class PartitionProducer: Sendable {
 
         var count: Int { queue.count + underWay.count }
         var isDone: Bool { isFinished && count == 0 }
+        var isDoneWithStream: Bool { isDone || isStreamEnding && underWay.isEmpty }
+        var isNextLarge: Bool { queue.first?.batch.count ?? 0 > PartitionProducer.writeBytesMax }
+
+        /// The seat at which the queued batches must be announced now, if any.
+        mutating func takeAnnouncement() -> ProduceStream.Seat? {
+            guard !isAnnounced, !isStreamEnding, !queue.isEmpty else { return nil }
+            isAnnounced = true
+            return seat
+        }
 
         mutating func begin(_ item: Item, answerBy due: ClientClock.Instant) -> Item {
             var item = item
@@ -87,14 +99,15 @@ public final class PartitionProducer: Sendable {
         }
     }
 
-    /// The most bytes of batches that share one write to the stream.
+    /// The most bytes of this producer's batches that share one write. A larger batch needs a stream of its own: the
+    /// server checks a stream's batches one by one, and one that is too large for it ends the stream.
     private static let writeBytesMax = 64 * 1024
 
     private let client: StrataClient
     private let topic: String
     private let partition: UInt32
     private let acks: Acknowledgement
-    private let batchesMax: Int
+    let batchesMax: Int
     private let completion: Completion
     private let state = Mutex(State())
 
@@ -153,30 +166,29 @@ public final class PartitionProducer: Sendable {
     /// - Parameter isReserved: the batch uses the room that `roomForOne()` reserved.
     /// - Returns: false when the producer takes no more.
     private func submit(_ item: Item, isReserved: Bool) -> Bool {
-        let (isTaken, feeder) = state.withLock { state -> (Bool, CheckedContinuation<Void, Never>?) in
+        let (isTaken, seat) = state.withLock { state -> (Bool, ProduceStream.Seat?) in
             var item = item
             if state.isFinished { return (false, nil) }
             if isReserved { state.reserved -= 1 }
             item.number = state.nextNumber
             state.nextNumber += 1
             state.queue.append(item)
-            return (true, state.feeder.take())
+            return (true, state.takeAnnouncement())
         }
-        feeder?.resume()
+        seat?.announce()
         return isTaken
     }
 
     /// Stops accepting batches. `run()` returns when the last batch is completed.
     public func finish() {
-        let (feeder, senders) = state.withLock { state in
-            state.isFinished = true
+        let (seat, senders) = state.withLock { state in
             defer {
-                state.feeder = nil
+                state.isFinished = true
                 state.senders = []
             }
-            return (state.feeder, state.senders)
+            return (state.isFinished ? nil : state.seat, state.senders)
         }
-        feeder?.resume()
+        seat?.noteChange()
         for sender in senders { sender.resume() }
     }
 
@@ -232,6 +244,7 @@ public final class PartitionProducer: Sendable {
             return (dropped, state.admitSenders(batchesMax: batchesMax))
         }
         for item in dropped { item.fail(error(item)) }
+        if !dropped.isEmpty { state.withLock { $0.isDone ? $0.seat : nil }?.noteChange() }
         for sender in senders { sender.resume() }
     }
 }
@@ -239,7 +252,7 @@ public final class PartitionProducer: Sendable {
 // MARK: the stream to the leader
 
 extension PartitionProducer {
-    /// One stream to the leader, from its opening to its end.
+    /// Uses one stream to the leader, until it ends or this producer leaves it.
     private func stream() async {
         let address: String
         do throws(ClientError) {
@@ -281,37 +294,45 @@ extension PartitionProducer {
 
     /// - Returns: false when the stream broke.
     private func exchange(_ address: String) async -> Bool {
-        let outgoing = StreamingClientRequest<Strata_V1_ProduceRequest> { writer in
-            while true {
-                let items = await self.next()
-                guard !items.isEmpty else { return }
-                try await writer.write(contentsOf: self.messages(items))
+        let isShared: Bool = state.withLock { !$0.isNextLarge }
+        let seat: ProduceStream.Seat =
+            isShared
+            ? client.produceStreams.join(self, of: topic, at: address, client)
+            : ProduceStream.open(to: address, for: self, of: client).seat
+        defer {
+            state.withLock { $0.seat = nil }
+            seat.leave()
+        }
+        state.withLock { (state: inout State) -> ProduceStream.Seat? in
+            (state.seat, state.isAnnounced, state.isStreamShared) = (seat, false, isShared)
+            return state.takeAnnouncement()
+        }?.announce()
+        var events: AsyncStream<ProduceStream.Event>.Iterator = seat.events.makeAsyncIterator()
+        while !state.withLock({ $0.isDoneWithStream }) {
+            switch await events.next() {
+            case .answer(let message): answer(message)
+            case .retired: state.withLock { $0.isStreamEnding = true }
+            case .changed: break
+            case .ended(let failure):
+                if let failure { note(failure, of: address) }
+                return failure == nil
+            case nil: return false
             }
         }
-        let (accepted, answered) = (SentFlag(), SentFlag())
-        do {
-            try await client.broker(address).produceStream(request: outgoing, options: client.streamOptions) {
-                response in
-                if case .success = response.accepted { accepted.set() }
-                for try await message in response.messages {
-                    if !answered.isSet { self.state.withLock { $0.silentAddress = nil } }
-                    answered.set()
-                    self.answer(message)
-                }
-            }
-            return true
-        } catch let error as RPCError {
+        return true
+    }
+
+    private func note(_ failure: ProduceStream.Failure, of address: String) {
+        if let error = failure.error as? RPCError {
             // A stream that was ended in mid-flow leaves its batches in doubt; the next stream gets the refusal.
-            if !answered.isSet, let refusal = ClientError.refusal(error) {
+            if !failure.wasAnswered, let refusal = ClientError.refusal(error) {
                 endBatchesUnderWay(refusal)
                 drop({ _ in refusal }) { _ in true }
-            } else if !accepted.isSet, error.isRateLimit {
+            } else if !failure.wasAccepted, error.isRateLimit {
                 endBatchesUnderWay(ClientError(.unavailable, "\(address): \(error.message)"))
             }
-            return false
-        } catch {
-            if let error = error as? ClientError, error.code == .invalid { drop({ _ in error }) { _ in true } }
-            return false
+        } else if let error = failure.error as? ClientError, error.code == .invalid {
+            drop({ _ in error }) { _ in true }
         }
     }
 
@@ -319,7 +340,18 @@ extension PartitionProducer {
         for number in state.withLock({ Array($0.underWay.keys) }) { retryOrFail(number, error) }
     }
 
-    private func messages(_ items: [Item]) -> [Strata_V1_ProduceRequest] {
+    /// Puts the batches for one write under way. The stream calls it after an announcement at `seat`.
+    func beginMessages(at seat: ProduceStream.Seat) -> [Strata_V1_ProduceRequest] {
+        var (hasMore, mustLeave): (Bool, Bool) = (false, false)
+        let items: [Item] = state.withLock { state in
+            guard state.seat === seat, !state.isStreamEnding else { return [] }
+            mustLeave = state.isStreamShared && state.isNextLarge
+            (state.isStreamEnding, state.isAnnounced) = (mustLeave, false)
+            defer { hasMore = state.takeAnnouncement() != nil }
+            return mustLeave ? [] : state.beginNext(answerBy: attemptEnd)
+        }
+        if hasMore { seat.announce() }
+        if mustLeave { seat.noteChange() }
         let now = clock.now
         return items.map { item in
             var message = Strata_V1_ProduceRequest()
@@ -346,46 +378,8 @@ extension PartitionProducer {
         }
     }
 
-    /// Waits for the next batches to send. Returns none when the stream must end.
-    private func next() async -> [Item] {
-        while true {
-            let items = state.withLock { state -> [Item]? in
-                if state.isStreamEnding || Task.isCancelled { return [] }
-                if !state.queue.isEmpty { return state.beginNext(answerBy: attemptEnd) }
-                return state.isFinished ? [] : nil
-            }
-            if let items { return items }
-            await waitForBatches()
-        }
-    }
-
-    /// The batches are taken only after the wait, so that those which come while this task wakes share its write.
-    private func waitForBatches() async {
-        await withTaskCancellationHandler {
-            await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-                let goesOn = state.withLock { state in
-                    if state.isStreamEnding || state.isFinished || !state.queue.isEmpty { return true }
-                    state.feeder = continuation
-                    return false
-                }
-                if goesOn { continuation.resume() }
-            }
-        } onCancel: {
-            endStream()
-        }
-    }
-
-    /// Ends the sending side of the current stream.
-    private func endStream() {
-        let feeder = state.withLock { state in
-            state.isStreamEnding = true
-            defer { state.feeder = nil }
-            return state.feeder
-        }
-        feeder?.resume()
-    }
-
     private func answer(_ message: Strata_V1_ProduceResponse) {
+        state.withLock { $0.silentAddress = nil }
         guard let error = ClientError(message.error, message.errorMessage) else {
             let receipt = BatchReceipt(baseOffset: message.baseOffset, recordCount: message.recordCount)
             take(message.requestID)?.completion(.success(receipt))
@@ -395,7 +389,6 @@ extension PartitionProducer {
         let refusal = message.error == .errorNotLeader ? nil : error.description
         guard retryOrFail(message.requestID, error, refusal: refusal) else { return }
         client.routing.learn(topic, partition, message.hasLeaderHint ? message.leaderHint.address : nil)
-        endStream()
     }
 
     /// Requeues a batch in flight if a retry is safe and may help. Otherwise fails the batch.
