@@ -12,10 +12,11 @@ final class TLSSession {
 
     private let socket: Int32
     private let channel = EmbeddedChannel()
-    private var unsent = ByteBuffer()
+    private let records: OutgoingRecords = OutgoingRecords()
+    private let text: IncomingText = IncomingText()
     private var received = ByteBuffer()
     /// Why TLS ended the connection.
-    private(set) var failure: (any Error)?
+    var failure: (any Error)? { text.failure }
 
     /// Begins the handshake. The caller keeps the socket, and closes it.
     init(socket: Int32, to address: SocketAddress, context: NIOSSLContext) throws {
@@ -23,8 +24,8 @@ final class TLSSession {
         // NIOSSL compares a name with the DNS SANs, and the channel's remote address with the IP SANs.
         let literal = try? NIOCore.SocketAddress(ipAddress: address.host, port: Int(address.port))
         let remote = try literal ?? NIOCore.SocketAddress(ipAddress: "0.0.0.0", port: Int(address.port))
-        try channel.pipeline.syncOperations.addHandler(
-            NIOSSLClientHandler(context: context, serverHostname: literal == nil ? address.host : nil))
+        try channel.pipeline.syncOperations.addHandlers(
+            records, NIOSSLClientHandler(context: context, serverHostname: literal == nil ? address.host : nil), text)
         channel.remoteAddress = remote
         channel.connect(to: remote, promise: nil)
     }
@@ -35,23 +36,26 @@ final class TLSSession {
         _ = try? channel.finish(acceptAlreadyClosed: true)
     }
 
-    var hasUnsentBytes: Bool { unsent.readableBytes > 0 }
+    /// The socket did not take all at the last flush.
+    private(set) var hasUnsentBytes: Bool = false
 
     /// Encrypts a request; during the handshake the request waits. The bytes are copied.
     func write(_ bytes: UnsafeRawBufferPointer) {
-        channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil)
+        text.context?.writeAndFlush(NIOAny(ByteBuffer(bytes: bytes)), promise: nil)
     }
 
     /// Sends what the socket takes. False when the connection is broken.
     func flush() -> Bool {
-        if !hasUnsentBytes { unsent.clear() }
-        while let records = try? channel.readOutbound(as: ByteBuffer.self) { unsent.writeImmutableBuffer(records) }
-        while hasUnsentBytes {
+        defer { hasUnsentBytes = records.unsent.readableBytes > 0 }
+        while records.unsent.readableBytes > 0 {
             // Unsafe: the kernel reads the bytes only during the call.
-            let count = unsent.withUnsafeReadableBytes { send(socket, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
+            let count = records.unsent.withUnsafeReadableBytes {
+                send(socket, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+            }
             if count < 0 { return errno == EAGAIN || errno == EINTR }
-            unsent.moveReaderIndex(forwardBy: count)
+            records.unsent.moveReaderIndex(forwardBy: count)
         }
+        records.unsent.clear()
         return true
     }
 
@@ -63,14 +67,56 @@ final class TLSSession {
         let count = received.withUnsafeMutableWritableBytes { recv(socket, $0.baseAddress, $0.count, 0) }
         guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) }
         received.moveWriterIndex(forwardBy: count)
-        do {
-            try channel.writeInbound(received)
-        } catch {
-            failure = error
-        }
-        while let text = try? channel.readInbound(as: ByteBuffer.self) {
-            guard text.withUnsafeReadableBytes(deliver) else { return false }
-        }
-        return failure == nil && channel.isActive
+        records.context?.fireChannelRead(NIOAny(received))
+        records.context?.fireChannelReadComplete()
+        if let plain: ByteBuffer = text.bytes.take(), !plain.withUnsafeReadableBytes(deliver) { return false }
+        return failure == nil && text.isActive
     }
+}
+
+/// Stands where the socket would. It and ``IncomingText`` bypass the channel's own queues, which are made for tests and
+/// cost more than the encryption of a small request.
+private final class OutgoingRecords: ChannelOutboundHandler {
+    typealias OutboundIn = ByteBuffer
+
+    var context: ChannelHandlerContext?
+    var unsent: ByteBuffer = ByteBuffer()
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        unsent.writeImmutableBuffer(unwrapOutboundIn(data))
+        promise?.succeed()
+    }
+
+    func flush(context: ChannelHandlerContext) {}
+
+    func read(context: ChannelHandlerContext) {}
+}
+
+/// Keeps what TLS has decrypted, and how it ended.
+private final class IncomingText: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    var context: ChannelHandlerContext?
+    var bytes: ByteBuffer?
+    var failure: (any Error)?
+    var isActive: Bool = true
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let more: ByteBuffer = unwrapInboundIn(data)
+        if bytes == nil { bytes = more } else { bytes?.writeImmutableBuffer(more) }
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {}
+
+    func channelInactive(context: ChannelHandlerContext) { isActive = false }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { failure = failure ?? error }
 }
