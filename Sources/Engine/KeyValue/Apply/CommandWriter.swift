@@ -11,6 +11,9 @@ final class CommandWriter: KeyspaceWriter {
         var wasRead: Bool
         /// Nil if the key is deleted.
         var record: KeyRecord?
+
+        /// A method, because Swift 6.3 leaks the old value if this assignment goes through a consuming parameter.
+        mutating func dropPreviousValue() { previous?.value = [] }
     }
 
     let rows: EntryRows
@@ -217,7 +220,7 @@ final class CommandWriter: KeyspaceWriter {
 
     private func add(_ change: consuming Change) {
         // A plain deletion is never refused. Once the values before it fill the entry's history, the rest have no use.
-        if !hasHistory || rows.limit == nil && previousBytes > limits.historyBatchBytes { change.previous?.value = [] }
+        if !hasHistory || rows.limit == nil && previousBytes > limits.historyBatchBytes { change.dropPreviousValue() }
         previousBytes += change.previous?.value.count ?? 0
         bytesWritten +=
             Self.size(of: change.key) + (change.previous?.value.count ?? 0) + (change.record?.value.count ?? 0)
