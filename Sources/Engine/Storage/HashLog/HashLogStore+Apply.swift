@@ -9,17 +9,15 @@ extension HashLogStore {
 
     /// Applies one log entry atomically and returns the sequence of its first operation.
     public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
-        try state.withLock { (state) throws(StorageError) -> UInt64 in
-            if let failure = state.failure { throw failure }
-            guard position.index > state.applied.index else {
-                throw .staleEntry(index: position.index, applied: state.applied.index)
-            }
+        let hasRanges = !batch.isEmpty && Self.hasRangeDeletes(batch)
+        if hasRanges, let first = try applyClearing(batch, at: position) { return first }
+        return try state.withLock { (state) throws(StorageError) -> UInt64 in
+            try state.checkWrite(at: position)
             let first = state.sequence + 1
             if !batch.isEmpty {
                 guard batch.bytes.count <= HashLogOptions.batchBytesMax else {
                     throw .invalidBatch("its \(batch.bytes.count) bytes are more than one data file takes")
                 }
-                let hasRanges: Bool = Self.hasRangeDeletes(batch)
                 if hasRanges { publish(Summary(state)) }
                 defer { if hasRanges { publish(nil) } }
                 let single = hasRanges ? try singleKeys(batch, state) : nil
@@ -27,15 +25,22 @@ extension HashLogStore {
                 guard Self.fitsOneFile(operations: written.count, encodedBytes: written.bytes.count) else {
                     throw .invalidBatch("its \(written.count) operations are more than one data file takes")
                 }
-                try makeRoom(&state, firstSequence: first)
-                try written.bytes.withRawBytes { (bytes) throws(StorageError) in
-                    let known = try resolve(bytes, state)
-                    try insert(bytes, known, firstSequence: first, offsets: single?.sequences, &state)
-                }
+                try write(written, firstSequence: first, offsets: single?.sequences, &state)
             }
             state.sequence += UInt64(batch.count)
             state.applied = position
             return first
+        }
+    }
+
+    /// Adds the records of a batch without range deletes to the active file and to the index.
+    func write(
+        _ batch: WriteBatch, firstSequence: UInt64, offsets: [UInt32]?, _ state: inout State
+    ) throws(StorageError) {
+        try makeRoom(&state, firstSequence: firstSequence)
+        try batch.bytes.withRawBytes { (bytes) throws(StorageError) in
+            let known = try resolve(bytes, state)
+            try insert(bytes, known, firstSequence: firstSequence, offsets: offsets, &state)
         }
     }
 
@@ -169,6 +174,12 @@ extension KeySlot {
 }
 
 extension HashLogStore.State {
+    /// Throws if the store takes no entry at this position.
+    func checkWrite(at position: LogPosition) throws(StorageError) {
+        if let failure { throw failure }
+        guard position.index > applied.index else { throw .staleEntry(index: position.index, applied: applied.index) }
+    }
+
     /// Keeps ``reservedKeys`` in step with the index.
     mutating func order(_ key: UnsafeRawBufferPointer, isLive: Bool) {
         guard ReservedKeys.contains(key) else { return }

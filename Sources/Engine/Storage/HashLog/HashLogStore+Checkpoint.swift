@@ -18,13 +18,11 @@ extension HashLogStore {
     /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the active file.
     public func performMaintenance() throws(StorageError) -> Bool {
         try maintenance.withLock { (maintenance) throws(StorageError) in
-            let sealed = state.withLock { state in
-                state.files.values.contains { $0.isSealed && !$0.isSettled && !$0.isDraft }
-            }
+            let needsCheckpoint = state.withLock { $0.unsettledFiles > 0 || !$0.droppedFiles.isEmpty }
             let mayMerge = !isMergePutOff.load(ordering: .relaxed) && (maintenance.merge != nil || hasMergeWork())
-            if !sealed, !mayMerge { return giveBack(&maintenance) }
+            if !needsCheckpoint, !mayMerge { return giveBack(&maintenance) }
             if let failure = maintenance.failure { throw failure }
-            if sealed {
+            if needsCheckpoint {
                 try checkpoint(&maintenance)
             } else {
                 try mergeStep(&maintenance)
@@ -48,6 +46,7 @@ extension HashLogStore {
     private struct Snapshot: Sendable {
         var checkpoint: HashLogCheckpoint
         var files: [FileState]
+        var droppedFiles: [UInt32]
     }
 
     /// Makes all applied entries durable and advances `flushed`.
@@ -93,7 +92,7 @@ extension HashLogStore {
             checkpoint: HashLogCheckpoint(
                 store: store, applied: state.applied, lastSequence: state.sequence, nextNumber: state.nextNumber,
                 files: entries),
-            files: files)
+            files: files, droppedFiles: state.droppedFiles)
     }
 
     /// Ignores errors, because a hint only speeds up the next open.
@@ -118,10 +117,11 @@ extension HashLogStore {
                 }
             }
             for victim in replacement?.victims ?? [] { state.files[victim] = nil }
+            state.droppedFiles.removeFirst(snapshot.droppedFiles.count)
             state.flushed = snapshot.checkpoint.applied
         }
         // The next opening removes what can't be removed now.
-        for victim in replacement?.victims ?? [] {
+        for victim in (replacement?.victims ?? []) + snapshot.droppedFiles {
             try? fileSystem.remove(path(.data(victim)))
             try? fileSystem.remove(path(.hint(victim)))
         }

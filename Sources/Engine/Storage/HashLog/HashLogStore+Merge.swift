@@ -140,7 +140,9 @@ extension HashLogStore {
     private func copyChunk(_ job: inout MergeJob) throws(StorageError) {
         let victim = job.victims[job.current]
         guard let input = state.withLock({ $0.files[victim] }) else {
-            preconditionFailure("inputs stay until the merge is published")
+            // The store was cleared. That dropped the output too, unless it is still empty.
+            job.current = job.victims.count
+            return
         }
         var scanner = RecordScanner(input.data, from: job.position, end: input.bytes)
         let end = job.position + UInt64(options.mergeStepBytes)

@@ -1,5 +1,5 @@
 // The hash log has no key order, so a range delete reads every key and deletes the covered ones individually. This is
-// as slow as a scan; use the LSM engine if range deletes are frequent.
+// as slow as a scan; use the LSM engine if range deletes are frequent. HashLogStore+Clear.swift has the exception.
 
 /// A batch whose range deletes have become deletes of single keys.
 struct SingleKeyBatch {
@@ -53,7 +53,7 @@ extension HashLogStore {
 
 extension WriteBatch.Operation {
     /// For a range delete: whether the key is in its range.
-    fileprivate func covers(_ other: [UInt8]) -> Bool {
+    func covers(_ other: [UInt8]) -> Bool {
         !other.lexicographicallyPrecedes(key) && other.lexicographicallyPrecedes(value)
     }
 }

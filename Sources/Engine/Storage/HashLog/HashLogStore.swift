@@ -29,6 +29,10 @@ public final class HashLogStore: KeyValueStore {
         /// For each living ``HashLogView``, where the keys that were written since had their versions.
         var replaced: [UInt64: [[UInt8]: RecordPlace]] = [:]
         var viewsOpened: UInt64 = 0
+        /// For each living view from before the store was cleared, the state that it reads.
+        var detachedViews: [UInt64: DetachedState] = [:]
+        /// The files from before the store was cleared. The next checkpoint removes them.
+        var droppedFiles: [UInt32] = []
         /// Every file that the index may point to, by number.
         var files: [UInt32: FileState] = [:]
         /// The file being appended to; 0 when the next write makes one.

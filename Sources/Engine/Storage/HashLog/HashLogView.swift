@@ -24,12 +24,24 @@ final class HashLogView: StoreView {
     }
 
     deinit {
-        store.state.withLock { [number] in $0.replaced[number] = nil }
+        // A detached state is released outside the lock.
+        _ = store.state.withLock { [number] state in
+            state.replaced[number] = nil
+            return state.detachedViews.removeValue(forKey: number)
+        }
+    }
+
+    /// Reads the store's state, or the one that it had before it was cleared.
+    private func withState<Value: Sendable>(_ body: (borrowing HashLogStore.State) -> Value) -> Value {
+        store.state.withLock { state in
+            guard let detached = state.detachedViews[number] else { return body(state) }
+            return detached.state.withLock { body($0) }
+        }
     }
 
     func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
         try key.withRawBytes { (bytes) throws(StorageError) in
-            let place: RecordPlace = store.state.withLock { state in
+            let place: RecordPlace = withState { state in
                 if let noted = state.replaced[number]?[key] { return noted }
                 return state.place(of: bytes)
             }
@@ -68,7 +80,7 @@ final class HashLogView: StoreView {
 
     /// The reserved keys that the view may have from `start` to an end that this call chooses.
     private func reservedKeys(from start: [UInt8]) -> (keys: [[UInt8]], end: [UInt8]) {
-        let (present, changed): ([[UInt8]], [[UInt8]]) = store.state.withLock {
+        let (present, changed): ([[UInt8]], [[UInt8]]) = withState {
             ($0.reservedKeys.keys(from: start, limit: Self.keysPerStep), $0.changedKeys(since: number))
         }
         let end: [UInt8] = present.count == Self.keysPerStep ? present[present.count - 1] + [0] : ReservedKeys.end
@@ -77,9 +89,9 @@ final class HashLogView: StoreView {
 
     private func readAllKeys() throws(StorageError) -> [[UInt8]] {
         if let known = allKeys.withLock({ $0 }) { return known }
-        var (slots, files): ([KeySlot], HashLogFiles) = store.liveSlotsAndFiles()
+        var (slots, files): ([KeySlot], HashLogFiles) = withState { ($0.index.liveSlots(), HashLogFiles($0)) }
         // Read after the slots, so that it has every key that was deleted before them.
-        let changed: [[UInt8]] = store.state.withLock { $0.changedKeys(since: number) }
+        let changed: [[UInt8]] = withState { $0.changedKeys(since: number) }
         let keys: [[UInt8]] = union(try files.sortedKeys(slots, where: { _ in true }).map { $0.key }, changed)
         allKeys.withLock { $0 = keys }
         return keys

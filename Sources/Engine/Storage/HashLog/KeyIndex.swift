@@ -88,7 +88,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     private var moved = 0
     /// Being cleared, to take the place of `table`.
     private var next: SlotTable?
-    private let source: PageSource
+    let source: PageSource
     /// Live keys.
     private(set) var count = 0
     /// The bytes of all keys.
