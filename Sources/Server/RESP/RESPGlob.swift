@@ -7,22 +7,22 @@ struct RESPGlob {
         case any
         case one
         case byte(UInt8)
-        case set([ClosedRange<UInt8>], isNegated: Bool)
-
-        /// The steps of one comparison.
-        var cost: Int { if case .set(let ranges, _) = self { 1 + ranges.count } else { 1 } }
+        /// One bit for each byte.
+        case set(SIMD4<UInt64>)
 
         func matches(_ byte: UInt8) -> Bool {
             switch self {
             case .any: false
             case .one: true
             case .byte(let wanted): wanted == byte
-            case .set(let ranges, let isNegated): ranges.contains { $0.contains(byte) } != isNegated
+            case .set(let bits): bits[Int(byte / 64)] >> UInt64(byte % 64) & 1 == 1
             }
         }
     }
 
     private var parts: [Part] = []
+    /// The position of the last `*`.
+    private var lastStar: Int?
 
     /// A pattern for names in lower case, whatever the case of its own letters.
     init(anyCase pattern: [UInt8]) { self.init(pattern.map(CommandName.lowercased)) }
@@ -35,7 +35,12 @@ struct RESPGlob {
             case UInt8(ascii: "*"):
                 // Consecutive stars are equivalent to one.
                 if case .any? = parts.last { break }
+                lastStar = parts.count
                 parts.append(.any)
+            case UInt8(ascii: "?") where lastStar == parts.count - 1:
+                // `?*` matches what `*?` does, and is not tried again.
+                lastStar = parts.count
+                parts.insert(.one, at: parts.count - 1)
             case UInt8(ascii: "?"): parts.append(.one)
             case UInt8(ascii: "["): index = readSet(pattern, from: index + 1)
             case UInt8(ascii: "\\") where index + 1 < pattern.count:
@@ -52,22 +57,31 @@ struct RESPGlob {
         var index = start
         let isNegated = index < pattern.count && pattern[index] == UInt8(ascii: "^")
         if isNegated { index += 1 }
-        var ranges: [ClosedRange<UInt8>] = []
+        var bits = SIMD4<UInt64>()
         while index < pattern.count, pattern[index] != UInt8(ascii: "]") {
             let isEscaped: Bool = pattern[index] == UInt8(ascii: "\\") && index + 1 < pattern.count
             if isEscaped { index += 1 }
             let first = pattern[index]
             if !isEscaped, index + 2 < pattern.count, pattern[index + 1] == UInt8(ascii: "-") {
                 let last = pattern[index + 2]
-                ranges.append(min(first, last)...max(first, last))
+                bits |= Self.bits(from: min(first, last), through: max(first, last))
                 index += 3
             } else {
-                ranges.append(first...first)
+                bits |= Self.bits(from: first, through: first)
                 index += 1
             }
         }
-        parts.append(.set(ranges, isNegated: isNegated))
+        parts.append(.set(isNegated ? ~bits : bits))
         return min(index, pattern.count - 1)
+    }
+
+    private static func bits(from first: UInt8, through last: UInt8) -> SIMD4<UInt64> {
+        var bits = SIMD4<UInt64>()
+        for word in Int(first / 64)...Int(last / 64) {
+            let (low, high) = (max(0, Int(first) - word * 64), min(63, Int(last) - word * 64))
+            bits[word] = (UInt64.max << low) & (UInt64.max >> (63 - high))
+        }
+        return bits
     }
 
     /// The bytes with which every match begins.
@@ -87,17 +101,21 @@ struct RESPGlob {
     }
 
     /// Whether all of `name` matches. It counts `steps` down, and gives up below 0.
-    /// - Complexity: O(name × pattern): only the last `*` is ever tried again.
+    /// - Complexity: O(name × pattern): only the latest `*` is ever tried again, and the last one never.
     func matches(_ name: [UInt8], steps: inout Int) -> Bool {
         var part = 0
         var position = 0
         var retry: (part: Int, position: Int)?
         while position < name.count {
-            steps -= part < parts.count ? parts[part].cost : 1
+            steps -= 1
             guard steps >= 0 else { return false }
-            if part < parts.count, case .any = parts[part] {
+            if part == lastStar {
+                // The rest of the pattern can only match the end of the name.
                 part += 1
-                if part == parts.count { return true }
+                guard name.count - position >= parts.count - part else { return false }
+                (position, retry) = (name.count - (parts.count - part), nil)
+            } else if part < parts.count, case .any = parts[part] {
+                part += 1
                 retry = (part, position)
             } else if part < parts.count, parts[part].matches(name[position]) {
                 part += 1

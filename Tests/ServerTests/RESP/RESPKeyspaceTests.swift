@@ -157,7 +157,8 @@ import Testing
         let redis = try SteppedRedis()
         let run = String(repeating: "a", count: 5000)
         try redis.ask("SET \(run)\(run) v")
-        #expect(try redis.ask("KEYS *\(run)b").hasPrefix("-ERR the pattern takes too long"))
+        #expect(try redis.ask("KEYS *\(run)b") == "*0")
+        #expect(try redis.ask("KEYS *\(run)b*").hasPrefix("-ERR the pattern takes too long"))
         #expect(try redis.ask("KEYS *a*a*a*a*a*a*a*b") == "*0")
     }
 
