@@ -24,13 +24,17 @@ struct KeyValueCommand {
     }
     var action: Action
     var session: WriteSequence?
+    var chain: ChainID?
+    /// Whether a request's limits count a value once, however many steps read or edit it. See ``LiveKeys``.
+    var countsNet: Bool = false
 
     /// The longest time to live of an `expiringWrite`, in milliseconds.
     static let timeToLiveMax: Int64 = 1 << 53
 
     /// The feature level that this command needs.
     var requiredLevel: UInt32 {
-        switch action {
+        guard chain == nil, !countsNet else { return FeatureLevel.writeChains }
+        return switch action {
         case .write, .increment, .openSession, .closeSession: 0
         case .deleteCounting: FeatureLevel.countingDelete
         case .openOwnedSession: FeatureLevel.accessControl
@@ -104,6 +108,9 @@ enum CommandList {
     }
     /// Set in the kind byte if the command belongs to a session.
     private static let sessionFlag: UInt8 = 0x80
+    private static let chainFlag: UInt8 = 0x40
+    private static let netFlag: UInt8 = 0x20
+    private static let kindMask: UInt8 = 0x1F
 
     static func isList(_ payload: some Collection<UInt8>) -> Bool {
         tag(of: payload) != nil
@@ -159,11 +166,16 @@ enum CommandList {
             case .upkeep: .upkeep
             case .expiringWrite: .expiringWrite
             }
-        bytes.append(kind.rawValue | (command.session == nil ? 0 : sessionFlag))
+        let flags = (command.chain == nil ? 0 : chainFlag) | (command.countsNet ? netFlag : 0)
+        bytes.append(kind.rawValue | flags | (command.session == nil ? 0 : sessionFlag))
         if let session = command.session {
             bytes.append(littleEndian: session.client)
             bytes.append(littleEndian: session.sequence)
             bytes.append(littleEndian: session.acknowledged)
+        }
+        if let chain = command.chain {
+            bytes.append(chain.slot)
+            bytes.append(littleEndian: chain.knownBreak)
         }
         switch command.action {
         case .write(let batch): bytes.append(contentsOf: batch.bytes)
@@ -261,9 +273,9 @@ enum CommandList {
         var reader = ByteReader(payload)
         guard readHeader(&reader) != nil else { return false }
         while let body = reader.readCounted() {
-            guard let first = body.first, let kind = Kind(rawValue: first & ~sessionFlag) else { continue }
+            guard let first = body.first, let kind = Kind(rawValue: first & kindMask) else { continue }
             let hasSession: Bool = first & sessionFlag != 0
-            let rest: ArraySlice<UInt8> = body.dropFirst(hasSession ? 25 : 1)
+            let rest = body.dropFirst((hasSession ? 25 : 1) + (first & chainFlag != 0 ? ChainID.byteCount : 0))
             let reads: Bool =
                 switch kind {
                 case .increment, .deleteCounting: true
@@ -286,7 +298,7 @@ enum CommandList {
 
     private static func decodeOne(_ body: ArraySlice<UInt8>) -> KeyValueCommand? {
         var reader = ByteReader(body)
-        guard let first = reader.read(UInt8.self), let kind = Kind(rawValue: first & ~sessionFlag) else { return nil }
+        guard let first = reader.read(UInt8.self), let kind = Kind(rawValue: first & kindMask) else { return nil }
         var session: WriteSequence?
         if first & sessionFlag != 0 {
             guard let client = reader.read(UInt64.self), let sequence = reader.read(UInt64.self),
@@ -296,40 +308,50 @@ enum CommandList {
             }
             session = WriteSequence(client: client, sequence: sequence, acknowledged: acknowledged)
         }
+        var chain: ChainID?
+        if first & chainFlag != 0 {
+            guard let slot = reader.read(UInt8.self), let known = reader.read(UInt64.self) else { return nil }
+            chain = ChainID(slot: slot, knownBreak: known)
+        }
+        guard let action = decodeAction(kind, from: &reader) else { return nil }
+        return KeyValueCommand(action: action, session: session, chain: chain, countsNet: first & netFlag != 0)
+    }
+
+    private static func decodeAction(_ kind: Kind, from reader: inout ByteReader) -> KeyValueCommand.Action? {
         switch kind {
         case .write:
             guard let batch = try? WriteBatch(validating: Array(reader.rest)) else { return nil }
-            return KeyValueCommand(action: .write(batch), session: session)
+            return .write(batch)
         case .increment:
             guard let by = reader.read(Int64.self), !reader.isAtEnd else { return nil }
-            return KeyValueCommand(action: .increment(key: Array(reader.rest), by: by), session: session)
+            return .increment(key: Array(reader.rest), by: by)
         case .openSession:
-            return reader.isAtEnd ? KeyValueCommand(action: .openSession, session: session) : nil
+            return reader.isAtEnd ? .openSession : nil
         case .openOwnedSession:
             guard let tag = reader.read(UInt16.self), let owner = SessionOwner(tag: tag), reader.isAtEnd else {
                 return nil
             }
-            return KeyValueCommand(action: .openOwnedSession(owner), session: session)
+            return .openOwnedSession(owner)
         case .closeSession:
             guard let client = reader.read(UInt64.self), reader.isAtEnd else { return nil }
-            return KeyValueCommand(action: .closeSession(client: client), session: session)
+            return .closeSession(client: client)
         case .deleteCounting:
             var keys: [[UInt8]] = []
             while !reader.isAtEnd {
                 guard let key = reader.readCounted() else { return nil }
                 keys.append(Array(key))
             }
-            return KeyValueCommand(action: .deleteCounting(keys: keys), session: session)
+            return .deleteCounting(keys: keys)
         case .request:
-            return KeyspaceRequest.decode(reader.rest).map { KeyValueCommand(action: .request($0), session: session) }
+            return KeyspaceRequest.decode(reader.rest).map { .request($0) }
         case .upkeep:
-            return Upkeep.decode(reader.rest).map { KeyValueCommand(action: .upkeep($0), session: session) }
+            return Upkeep.decode(reader.rest).map { .upkeep($0) }
         case .expiringWrite:
             guard let milliseconds = reader.read(Int64.self),
                 (1...KeyValueCommand.timeToLiveMax).contains(milliseconds),
                 let batch = try? WriteBatch(validating: Array(reader.rest))
             else { return nil }
-            return KeyValueCommand(action: .expiringWrite(batch, milliseconds: milliseconds), session: session)
+            return .expiringWrite(batch, milliseconds: milliseconds)
         }
     }
 }

@@ -28,9 +28,8 @@ struct CommandRun {
     private var answerByteCount: Int = 0
     /// Slots of sessions that changed, in order.
     private var touched: [Int] = []
-
-    private static let crowdedOut: RequestError = .unavailable(
-        "large requests that arrived together with this one left no room for it; send it again")
+    /// The chain of the last command that had one, and the entry's work at which its share is used up.
+    private var share: (chain: ChainID, end: Work)?
 
     init(machine: KeyValueMachine, keys: consuming KeyspaceEntry?, index: UInt64, time: UInt64, answerCount: Int) {
         self.machine = machine
@@ -44,9 +43,10 @@ struct CommandRun {
 
     /// - Throws: a refusal only if the command is one that no leader proposes. The entry must be skipped then.
     mutating func perform(_ command: KeyValueCommand) throws(KeyspaceError) {
+        if let chain = command.chain, !admit(chain) { return deferCommand(command) }
         if let session = command.session { return try performOnce(command, session) }
         let executed: Executed = try execute(command)
-        answer(executed)
+        answer(executed, to: command)
         guard case .number(let first) = executed else { return }
         for place in 1..<UInt64(command.answerCount) { answers.append(.success(first.value + place)) }
     }
@@ -61,20 +61,40 @@ struct CommandRun {
             let record = SessionTable.countRecord(machine.sessions.slotCount)
             rows.batch.putRow(key: record.key, value: record.value)
         }
+        machine.chains.store(in: &rows.batch)
         return keys.take()
     }
 
-    private mutating func answer(_ executed: Executed) {
+    /// Whether the next command of a chain may run.
+    private mutating func admit(_ chain: ChainID) -> Bool {
+        let entry = machine.limits.entry
+        guard !machine.chains.isBroken(chain), !rows.work.exceeds(entry + entry) else { return false }
+        if let share, share.chain == chain { return !rows.work.exceeds(share.end) }
+        share = (chain, rows.work + machine.limits.chain)
+        return true
+    }
+
+    /// Tells the proposer to send a command again, and breaks its chain.
+    private mutating func deferCommand(_ command: KeyValueCommand, as error: RequestError = CommandAnswer.crowdedOut) {
+        guard let chain = command.chain else { return answers.append(.failure(error)) }
+        machine.chains.markBroken(chain)
+        for _ in 0..<command.answerCount { answer(machine.chains.newestBreak, bytes: CommandAnswer.deferredBytes) }
+    }
+
+    private mutating func answer(_ executed: Executed, to command: KeyValueCommand) {
         switch executed {
         case .number(let kept): answers.append(kept.result)
-        case .crowdedOut: answers.append(.failure(Self.crowdedOut))
-        case .answer(let revision, let bytes):
-            if answerBytes.isEmpty { answerBytes.reserveCapacity(answers.capacity) }
-            answerBytes.append(contentsOf: repeatElement([], count: answers.count - answerBytes.count))
-            answerBytes.append(bytes)
-            answerByteCount += bytes.count
-            answers.append(.success(revision))
+        case .crowdedOut: deferCommand(command)
+        case .answer(let revision, let bytes): answer(revision, bytes: bytes)
         }
+    }
+
+    private mutating func answer(_ number: UInt64, bytes: [UInt8]) {
+        if answerBytes.isEmpty { answerBytes.reserveCapacity(answers.capacity) }
+        answerBytes.append(contentsOf: repeatElement([], count: answers.count - answerBytes.count))
+        answerBytes.append(bytes)
+        answerByteCount += bytes.count
+        answers.append(.success(number))
     }
 
     /// The size that the next answer may have.
@@ -105,7 +125,7 @@ struct CommandRun {
         }
         let executed: Executed = try execute(command)
         touch(slot, session)
-        answer(executed)
+        answer(executed, to: command)
         // The command may have closed the session.
         guard machine.sessions[slot] != nil else { return }
         var kept: KeptAnswer
@@ -132,14 +152,14 @@ struct CommandRun {
                 .sequenceForgotten,
                 "sequence \(kept.sequence) was used for another kind of write; this attempt wrote nothing")
         }
-        guard isRequest else { return answer(.number(kept)) }
+        guard isRequest else { return answers.append(kept.result) }
         guard kept.value <= UInt64(answerRoom) else {
-            return answers.append(.failure(.unknown("there was no room for its answer; send it again")))
+            return deferCommand(command, as: CommandAnswer.answerCrowdedOut)
         }
         let row: [UInt8] = try rows.row(SessionTable.answerKey(slot, sequence: kept.sequence)) ?? []
         var reader: ByteReader = ByteReader(row[...])
         guard let revision = reader.read(UInt64.self) else { throw .storage(.damagedRow("a session's answer")) }
-        answer(.answer(revision: revision, bytes: Array(reader.rest)))
+        answer(revision, bytes: Array(reader.rest))
     }
 
     private mutating func refuse(_ reason: RequestError.Invalid, _ message: String) {
@@ -167,7 +187,9 @@ struct CommandRun {
         case .upkeep(let upkeep): number = try keys?.perform(upkeep)
         case .request(let request):
             let room: Int = answerRoom
-            guard let answer = try keys?.perform(request, answerRoom: room) else { return .crowdedOut }
+            guard let answer = try keys?.perform(request, countsNet: command.countsNet, answerRoom: room) else {
+                return .crowdedOut
+            }
             return .answer(revision: answer.revision, bytes: answer.bytes)
         case .openSession: number = open(client: rows.nextSequence)
         case .openOwnedSession(let owner): number = open(client: owner.client(at: rows.nextSequence))

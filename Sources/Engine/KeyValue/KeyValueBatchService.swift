@@ -45,4 +45,15 @@ package protocol KeyValueBatchService: KeyspaceService {
 
     /// This node's watches; nil if the store could not be opened.
     var watches: WatchHub? { get }
+
+    /// Whether the cluster has ``FeatureLevel/writeChains``.
+    var allowsChains: Bool { get }
+
+    /// Whether history is on, as far as this node has applied the log.
+    var keepsHistory: Bool { get }
+}
+
+extension KeyValueBatchService {
+    package var allowsChains: Bool { false }
+    package var keepsHistory: Bool { false }
 }

@@ -21,6 +21,7 @@ public final class KeyValueMachine: StateMachine {
     /// The newest changes, for watches.
     package let changes: ChangeRing
     var sessions: SessionTable
+    var chains: ChainTable
     /// Only tests use other limits than the defaults.
     var limits: ApplyLimits = ApplyLimits()
     /// The content of the store's state row; nil until the store keeps revisions.
@@ -37,7 +38,7 @@ public final class KeyValueMachine: StateMachine {
 
     /// The store that sends and installs snapshots.
     public let snapshotStore: (any SnapshotStore)?
-    /// `sessions` must be reloaded, after a snapshot or a skipped entry.
+    /// `sessions` and `chains` must be reloaded, after a snapshot or a skipped entry.
     private var mustReadSessions = false
     private let diagnostics: Diagnostics
 
@@ -65,6 +66,7 @@ public final class KeyValueMachine: StateMachine {
         let sessions: SessionTable = try SessionTable(limits: limits, store: store)
         let stored: KeyspaceStatus.Stored = try KeyspaceStatus.Stored(store)
         let rows: EntryRows = EntryRows(store)
+        chains = try ChainTable(store: store)
         self.store = store
         self.diagnostics = diagnostics
         self.wallClock = wallClock
@@ -88,6 +90,7 @@ public final class KeyValueMachine: StateMachine {
     /// Checks that the sessions, the leases and the state of the keys can be loaded from a store.
     public static func check(_ store: any KeyValueStore) throws(StorageError) {
         _ = try SessionTable(limits: SessionLimits(), store: store)
+        _ = try ChainTable(store: store)
         _ = try KeyspaceStatus.Stored(store)
     }
 
@@ -243,6 +246,7 @@ public final class KeyValueMachine: StateMachine {
         guard let (stamp, commands) = CommandList.decode(entry.payload) else { return nil }
         if mustReadSessions {
             sessions = try SessionTable(limits: sessions.limits, store: store)
+            chains = try ChainTable(store: store)
             mustReadSessions = false
             status.saw(time: sessions.latestTime)
         }

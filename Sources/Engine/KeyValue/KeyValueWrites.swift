@@ -11,11 +11,32 @@ package enum KeyValueChange: Sendable {
     case closeSession(client: UInt64)
 }
 
+/// A write that owns its bytes, so that it can wait, or be proposed again after an entry has deferred it.
+package enum OwnedWrite: Sendable {
+    case change(KeyValueChange)
+    case expiringPut(key: [UInt8], value: [UInt8], milliseconds: Int64)
+    /// One that can write, and that ``KeyValueBatchService/refusal(of:)`` has passed.
+    case request(KeyspaceRequest, session: WriteSequence?)
+
+    /// About the size of its command.
+    package var byteCount: Int {
+        let fields = 80
+        return switch self {
+        case .request(let request, _): request.byteCount
+        case .expiringPut(let key, let value, _), .change(.write(.put(let key, let value), _)):
+            fields + key.count + value.count
+        case .change(.write(.delete(let key), _)), .change(.write(.increment(let key, _), _)): fields + key.count
+        case .change(.write(.deleteCounting(let keys), _)): keys.reduce(fields) { $0 + $1.count }
+        case .change(.openSession), .change(.closeSession): fields
+        }
+    }
+}
+
 /// What the writes of a run gave.
 package enum RunAnswer: Sendable {
     /// The write at position `i` has this number plus `i`.
     case first(UInt64)
-    /// One answer for each ``KeyspaceRequest`` of the run.
+    /// One answer for each command of the run: requests, and writes in a chain.
     case each([CommandAnswer])
 }
 
@@ -48,25 +69,42 @@ package struct WriteRun: Sendable {
     }
 
     init(requests: [KeyValueCommand]) {
-        (payload, count, requiredLevel) = (CommandList.encode(requests), requests.count, FeatureLevel.keyspace)
+        (payload, count) = (CommandList.encode(requests), requests.count)
+        // The cluster's level never falls, so no command needs more than the last.
+        requiredLevel = requests.last?.requiredLevel ?? FeatureLevel.keyspace
         isAnsweredEach = true
     }
 
     /// Validates and encodes one change.
     init(_ change: KeyValueChange) throws(RequestError) {
+        let command = try KeyValueCommand(change)
+        // A plain write is proposed as a bare batch, which the log and the store use unchanged.
+        if command.session == nil, case .write(let batch) = command.action {
+            self.init(batch)
+        } else {
+            self.init(command)
+        }
+    }
+}
+
+extension KeyValueCommand {
+    /// Validates a change.
+    fileprivate init(_ change: KeyValueChange) throws(RequestError) {
         switch change {
-        case .openSession(let owner):
-            self.init(KeyValueCommand(action: owner.map { .openOwnedSession($0) } ?? .openSession))
-        case .closeSession(let client): self.init(KeyValueCommand(action: .closeSession(client: client)))
+        case .openSession(let owner): self.init(action: owner.map { .openOwnedSession($0) } ?? .openSession)
+        case .closeSession(let client): self.init(action: .closeSession(client: client))
         case .write(let write, let session):
             if let problem = session?.problem ?? KeyValueLimits.check(write) { throw problem }
-            let action = try KeyValueCommand.Action(write)
-            // A plain write is proposed as a bare batch, which the log and the store use unchanged.
-            if session == nil, case .write(let batch) = action {
-                self.init(batch)
-            } else {
-                self.init(KeyValueCommand(action: action, session: session))
-            }
+            self.init(action: try Action(write), session: session)
+        }
+    }
+
+    /// - Parameter countsNet: whether the cluster has ``FeatureLevel/writeChains``.
+    init(_ request: KeyspaceRequest, session: WriteSequence?, countsNet: Bool) {
+        if !countsNet, case .transaction(let transaction) = request {
+            self.init(action: .request(.transaction(transaction.withWholeValues)), session: session)
+        } else {
+            self.init(action: .request(request), session: session, countsNet: countsNet)
         }
     }
 }
@@ -127,17 +165,42 @@ package struct KeyValueWrites {
     package mutating func put(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64
     ) throws(RequestError) {
-        guard (1...Self.timeToLiveMax).contains(milliseconds) else {
-            throw .invalid(.notAnInteger, "a time to live has 1 to \(Self.timeToLiveMax) ms, not \(milliseconds)")
-        }
+        try Self.check(timeToLive: milliseconds)
         try appendPlain(key: key, value: value, as: .expiringPuts(milliseconds: milliseconds))
+    }
+
+    private static func check(timeToLive milliseconds: Int64) throws(RequestError) {
+        guard (1...timeToLiveMax).contains(milliseconds) else {
+            throw .invalid(.notAnInteger, "a time to live has 1 to \(timeToLiveMax) ms, not \(milliseconds)")
+        }
     }
 
     /// Adds a request that can write, and that ``KeyValueBatchService/refusal(of:)`` has passed.
     package mutating func append(_ request: KeyspaceRequest, session: WriteSequence?) throws(RequestError) {
-        if let problem = session?.problem { throw problem }
-        let command: KeyValueCommand = KeyValueCommand(action: .request(request), session: session)
-        let (kind, bytes): (RunKind, Int) = (.requests(addData: command.grows), request.byteCount)
+        try append(.request(request, session: session), in: nil, countsNet: false)
+    }
+
+    /// Adds any write. A request, and any write in a chain, is answered by ``RunAnswer/each(_:)`` and may be deferred.
+    /// Both `chain` and `countsNet` need ``KeyValueBatchService/allowsChains``.
+    package mutating func append(_ write: OwnedWrite, in chain: ChainID?, countsNet: Bool) throws(RequestError) {
+        var command: KeyValueCommand
+        switch write {
+        case .request(let request, let session):
+            if let problem = session?.problem { throw problem }
+            command = KeyValueCommand(request, session: session, countsNet: countsNet)
+        case .change(let change):
+            guard chain != nil else { return try append(change) }
+            command = try KeyValueCommand(change)
+        case .expiringPut(let key, let value, let milliseconds):
+            try Self.check(timeToLive: milliseconds)
+            guard chain != nil else { return try put(key, value, as: .expiringPuts(milliseconds: milliseconds)) }
+            if let problem = KeyValueLimits.check(key: key, value: value) { throw problem }
+            var batch = WriteBatch()
+            batch.putRow(key: key, value: value)
+            command = KeyValueCommand(action: .expiringWrite(batch, milliseconds: milliseconds))
+        }
+        command.chain = chain
+        let (kind, bytes): (RunKind, Int) = (.requests(addData: command.grows), write.byteCount)
         if kind != self.kind || requestBytes + bytes > Self.runBytesMax { endRun() }
         self.kind = kind
         requests.append(command)
@@ -147,13 +210,7 @@ package struct KeyValueWrites {
     /// Adds any change.
     package mutating func append(_ change: KeyValueChange) throws(RequestError) {
         switch change {
-        case .write(.put(let key, let value), nil):
-            // Both buffers are copied before the call returns.
-            try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in
-                try value.span.bytes.withUnsafeBytes { (value) throws(RequestError) in
-                    try appendPlain(key: key, value: value)
-                }
-            }
+        case .write(.put(let key, let value), nil): try put(key, value, as: .puts)
         case .write(.delete(let key), nil):
             try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in try appendPlain(key: key, value: nil) }
         default:
@@ -167,6 +224,15 @@ package struct KeyValueWrites {
     package mutating func drain() -> [WriteRun] {
         endRun()
         return exchange(&runs, with: [])
+    }
+
+    private mutating func put(_ key: [UInt8], _ value: [UInt8], as kind: RunKind) throws(RequestError) {
+        // Both buffers are copied before the call returns.
+        try key.span.bytes.withUnsafeBytes { (key) throws(RequestError) in
+            try value.span.bytes.withUnsafeBytes { (value) throws(RequestError) in
+                try appendPlain(key: key, value: value, as: kind)
+            }
+        }
     }
 
     /// - Parameter value: nil deletes the key.

@@ -8,6 +8,8 @@ extension ReplicatedKeyValue: KeyspaceService {
     static let fewKeysBytesMax: Int = 8192
     /// The most records of a page that is read on the threads of point reads.
     static let shortPageRecordsMax: Int = 1000
+    /// How often a request is proposed again after entries have deferred it.
+    static let deferralsMax: Int = 256
     private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 
     package func perform(
@@ -71,16 +73,25 @@ extension ReplicatedKeyValue: KeyspaceService {
         }
     }
 
-    /// Proposes requests together, and completes with one result for each.
+    /// Proposes requests together, and completes with one result for each. They may apply in any order.
     func propose(
-        requests: [KeyspaceRequest], session: WriteSequence? = nil,
+        requests: [KeyspaceRequest], session: WriteSequence? = nil, deferrals: Int = 0,
         completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
     ) {
-        let run: WriteRun = WriteRun(requests: requests.map { KeyValueCommand(action: .request($0), session: session) })
-        let proposal: Proposal = run.proposal(each: { [count = requests.count] result in
+        let countsNet = allowsChains
+        let run = WriteRun(requests: requests.map { KeyValueCommand($0, session: session, countsNet: countsNet) })
+        let proposal: Proposal = run.proposal(each: { [self] result in
             switch result {
-            case .success(let answers): completion(answers.map(\.keyspaceAnswer))
-            case .failure(let error): completion(Array(repeating: .failure(error), count: count))
+            case .success(let answers):
+                let deferred = answers.indices.filter { answers[$0].deferral != nil }
+                let results = answers.map(\.keyspaceAnswer)
+                guard !deferred.isEmpty, deferrals < Self.deferralsMax else { return completion(results) }
+                propose(requests: deferred.map { requests[$0] }, session: session, deferrals: deferrals + 1) { later in
+                    var results = results
+                    for (place, result) in zip(deferred, later) { results[place] = result }
+                    completion(results)
+                }
+            case .failure(let error): completion(Array(repeating: .failure(error), count: requests.count))
             }
         })
         inbox.post(.propose(.keyValue, proposal))

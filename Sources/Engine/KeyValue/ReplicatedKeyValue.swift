@@ -122,6 +122,9 @@ public final class ReplicatedKeyValue: KeyValueService {
 }
 
 extension ReplicatedKeyValue: KeyValueBatchService {
+    package var allowsChains: Bool { inbox.allows(FeatureLevel.writeChains) }
+    package var keepsHistory: Bool { status.state?.hasHistory == true }
+
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void
     ) {

@@ -129,9 +129,19 @@ final class MemoryKeyspace: KeyspaceWriter {
         (hasWritten, sortedKeys) = (true, nil)
     }
 
-    func charge(rows: Int) {}
+    func charge(rows: Int, bytes: Int) {}
 
-    func deleteAll() throws(KeyspaceError) {
+    func pendingBytes(of key: [UInt8]) -> Int? {
+        records[key].flatMap { $0.modRevision > revision ? key.count + $0.value.count : nil }
+    }
+
+    func releaseValue(of key: [UInt8]) -> Int {
+        guard let bytes = pendingBytes(of: key) else { return 0 }
+        records[key]?.value = []
+        return bytes - key.count
+    }
+
+    func deleteAll(countsNet: Bool) throws(KeyspaceError) {
         for record in Array(records.values) { try delete(record) }
     }
 

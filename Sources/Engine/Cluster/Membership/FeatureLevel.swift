@@ -7,7 +7,7 @@ import Base
 /// The feature levels that newer kinds of commands require.
 public enum FeatureLevel {
     /// The highest level that this version supports.
-    public static let supported: UInt32 = 6
+    public static let supported: UInt32 = 7
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
     /// Changes of a member's address (tag 5 of the controller's commands).
@@ -29,6 +29,10 @@ public enum FeatureLevel {
     /// Revisions, transactions, expiry and leases (lists with tag 2 of the key-value group), and forwarded proposals
     /// whose answers have bytes (tags 9 and 10 of the peers' messages).
     package static let keyspace: UInt32 = 6
+
+    /// Chains of writes, net sizes of transactions, and reads of a part of a value (bits 5 and 6 in the kind of a
+    /// key-value command, and step 12).
+    package static let writeChains: UInt32 = 7
 
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16

@@ -176,7 +176,39 @@ final class CommandWriter: KeyspaceWriter {
         (changes[place].previous, changes[place].wasRead) = (previous, true)
     }
 
-    func deleteAll() throws(KeyspaceError) {
+    func pendingBytes(of key: [UInt8]) -> Int? {
+        place(of: key).flatMap { changes[$0].record }.map { key.count + $0.value.count }
+    }
+
+    func releaseValue(of key: [UInt8]) -> Int {
+        guard let place = place(of: key), let count = changes[place].record?.value.count else { return 0 }
+        changes[place].record?.value = []
+        bytesWritten -= count
+        return count
+    }
+
+    func deleteAll(countsNet: Bool) throws(KeyspaceError) {
+        guard let records = countsNet ? try fewRecordsOrFixedCost() : try fewRecords() else {
+            removeAll()
+            isCleared = true
+            return
+        }
+        for record in records { try delete(record) }
+    }
+
+    /// As ``fewRecords()``. Only the hash log knows its number of keys, so the cost must not tell whether a walk ran.
+    private func fewRecordsOrFixedCost() throws(KeyspaceError) -> [KeyRecord]? {
+        var (records, cost): ([KeyRecord]?, Work) = (nil, Work())
+        if isCleared || rows.userKeyCountMin - changes.count <= KeyspaceLimits.keysDeletedMax {
+            cost = try rows.measure { () throws(KeyspaceError) in records = try fewRecords() }
+        }
+        if records == nil { cost = limits.deletionStep }
+        try rows.count(rows: cost.rowsRead, bytes: cost.bytesRead)
+        return records
+    }
+
+    /// All records; nil if they are too many to delete them one by one.
+    private func fewRecords() throws(KeyspaceError) -> [KeyRecord]? {
         var records: [KeyRecord] = []
         var bytes: Int = 0
         var fits: Bool = true
@@ -188,15 +220,10 @@ final class CommandWriter: KeyspaceWriter {
                 && !hasFilledStep
             return fits
         }
-        guard fits else {
-            removeAll()
-            isCleared = true
-            return
-        }
-        for record in records { try delete(record) }
+        return fits ? records : nil
     }
 
-    func charge(rows count: Int) throws(KeyspaceError) { try rows.count(rows: count, bytes: 0) }
+    func charge(rows count: Int, bytes: Int) throws(KeyspaceError) { try rows.count(rows: count, bytes: bytes) }
 
     /// Reads a record, and deletes it if it is past its deadline.
     func liveRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {

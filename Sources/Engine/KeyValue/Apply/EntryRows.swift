@@ -46,6 +46,21 @@ final class EntryRows: RowSource {
     /// Limits the further work to `allowance`; nil lifts the limit.
     func allow(_ allowance: Work?) { limit = allowance.map { work + $0 } }
 
+    /// Runs reads that bound themselves, without the limit. Returns their cost instead of counting it.
+    func measure(_ body: () throws(KeyspaceError) -> Void) throws(KeyspaceError) -> Work {
+        let before = (rows: rowsRead, bytes: bytesRead, limit: limit)
+        defer { (rowsRead, bytesRead, limit) = before }
+        limit = nil
+        try body()
+        return Work(rowsRead: rowsRead - before.rows, bytesRead: bytesRead - before.bytes)
+    }
+
+    /// A lower bound of the number of users' keys, without a walk. It differs between engines.
+    var userKeyCountMin: Int {
+        catchUp()
+        return deletedSpans.isEmpty ? (StoreRows(store).userKeyCount ?? 0) - batch.count : 0
+    }
+
     /// Prepares for the next entry.
     func removeAll() {
         if batch.bytes.count > Self.keptBytesMax {

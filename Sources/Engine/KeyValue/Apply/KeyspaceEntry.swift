@@ -121,7 +121,7 @@ struct KeyspaceEntry {
     /// Performs a request, and returns its encoded answer.
     /// - Returns: nil if the entry has no room left for the request or its answer. No live key has changed then.
     mutating func perform(
-        _ request: KeyspaceRequest, answerRoom: Int
+        _ request: KeyspaceRequest, countsNet: Bool, answerRoom: Int
     ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
         let work: Work = rows.work
         let isCrowded: Bool = work.exceeds(limits.entry)
@@ -132,7 +132,7 @@ struct KeyspaceEntry {
         var outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
             if let problem = request.problem { throw .refused(problem) }
-            outcome = try evaluate(request)
+            outcome = try evaluate(request, countsNet: countsNet)
         } catch {
             guard case .refused(let refusal) = error else { throw error }
             if isCrowded, case .tooLarge = refusal { return nil }
@@ -148,9 +148,11 @@ struct KeyspaceEntry {
     }
 
     /// A refusal is thrown before anything but the writer has changed.
-    private mutating func evaluate(_ request: KeyspaceRequest) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+    private mutating func evaluate(
+        _ request: KeyspaceRequest, countsNet: Bool
+    ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
         switch request {
-        case .transaction(let transaction): return try transaction.apply(to: writer, now: now)
+        case .transaction(let transaction): return try transaction.apply(to: writer, now: now, countsNet: countsNet)
         case .grantLease(let id, let seconds):
             return describe(try leases.grant(id: id, seconds: seconds), isNew: true)
         case .renewLease(let id): return describe(try leases.renew(id), isNew: false)

@@ -127,6 +127,9 @@ package struct RangeQuery: Hashable, Sendable {
     package var modRevisions: ClosedRange<UInt64> = 0...UInt64.max
     /// A narrower one needs history.
     package var createRevisions: ClosedRange<UInt64> = 0...UInt64.max
+    /// Asks for a part of the first record's value, in place of the page. A transaction that goes through the log below
+    /// feature level 7 gives the page anyway.
+    package var part: ValuePart?
 
     package init(_ range: KeyRange, limit: Int = 0, content: Content = .records) {
         self.range = range
@@ -137,7 +140,7 @@ package struct RangeQuery: Hashable, Sendable {
 
 /// One step of a transaction. Steps that edit a value keep the key's deadline and lease.
 package enum TransactionStep: Hashable, Sendable {
-    /// Gives `.range`.
+    /// Gives `.range`, unless it asks for a ``ValuePart``.
     case range(RangeQuery)
     /// Gives `.put`.
     case put(KeyPut)

@@ -30,7 +30,7 @@ private enum RequestKind: UInt8 {
 
 private enum StepKind: UInt8 {
     case range, put, delete, deleteAll, increment, incrementDecimal, append, overwrite, expire, copy, anyKey
-    case transaction
+    case transaction, part
 }
 
 private enum TargetKind: UInt8 { case value, modRevision, createRevision, version, lease, lastChange }
@@ -106,8 +106,9 @@ extension KeyspaceFieldWriter {
     private mutating func step(_ step: TransactionStep) {
         switch step {
         case .range(let own):
-            choice(StepKind.range)
+            choice(own.part == nil ? StepKind.range : StepKind.part)
             query(own)
+            if let wanted = own.part { part(wanted) }
         case .put(let own):
             choice(StepKind.put)
             put(own)
@@ -165,6 +166,13 @@ extension KeyspaceFieldWriter {
         flag(query.isDescending)
         revisions(query.modRevisions)
         revisions(query.createRevisions)
+    }
+
+    private mutating func part(_ part: ValuePart) {
+        flag(part != .length)
+        guard case .bytes(let start, let end) = part else { return }
+        signed(start)
+        signed(end)
     }
 
     /// The upper bound is inverted, so that "no bound" takes one byte.
@@ -258,6 +266,10 @@ extension KeyspaceFieldReader {
         try countPart()
         switch try choice() as StepKind {
         case .range: return try .range(query())
+        case .part:
+            var own = try query()
+            own.part = try flag() ? .bytes(start: signed(), end: signed()) : .length
+            return .range(own)
         case .put: return try .put(put())
         case .delete: return try .delete(range(), ifValue: optional { try $0.string() }, returnsPrevious: flag())
         case .deleteAll: return .deleteAll

@@ -71,6 +71,8 @@ extension KeyspaceRequest {
 
     /// The most that the numbers, flags and lengths of one comparison or step take when they are encoded.
     fileprivate static let fieldBytesMax: Int = 80
+    /// What a ``ValuePart`` adds to that.
+    fileprivate static let partBytesMax: Int = 21
 
     /// The ranges that need permission. As with a plain increment, a write may learn how its own edit went.
     package var accesses: KeyAccesses {
@@ -184,7 +186,7 @@ extension TransactionStep {
     /// The bytes of the step's keys and values.
     fileprivate var byteCount: Int {
         switch self {
-        case .range(let query): return query.range.byteCount
+        case .range(let query): return query.range.byteCount + (query.part == nil ? 0 : KeyspaceRequest.partBytesMax)
         case .put(let put):
             let compared: Int = if case .value(let value) = put.condition { value.count } else { 0 }
             return put.key.count + (put.value?.count ?? 0) + compared

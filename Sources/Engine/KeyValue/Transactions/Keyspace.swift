@@ -34,8 +34,17 @@ protocol KeyspaceWriter: KeyspaceReader, AnyObject {
     func delete(_ record: KeyRecord) throws(KeyspaceError)
 
     /// See ``TransactionStep/deleteAll``.
-    func deleteAll() throws(KeyspaceError)
+    /// - Parameter countsNet: whether keys that are too many for events have a fixed cost, so that none must be read.
+    func deleteAll(countsNet: Bool) throws(KeyspaceError)
 
-    /// Counts a computation against the command's limits, as if it had read this many rows.
-    func charge(rows: Int) throws(KeyspaceError)
+    /// The size of the key and of the value that this command has put there; nil if it has put none, or deleted it.
+    func pendingBytes(of key: [UInt8]) -> Int?
+
+    /// Empties the value that this command has put at a key, so that the caller can edit it without a copy. The caller
+    /// must put the key again.
+    /// - Returns: the size of that value; 0 if there is none.
+    func releaseValue(of key: [UInt8]) -> Int
+
+    /// Counts a computation against the command's limits, as if it had read this many rows and bytes.
+    func charge(rows: Int, bytes: Int) throws(KeyspaceError)
 }

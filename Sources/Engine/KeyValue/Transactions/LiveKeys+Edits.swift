@@ -35,7 +35,8 @@ extension LiveKeys {
 
     mutating func increment(_ key: [UInt8], byDecimal amount: [UInt8]) throws(KeyspaceError) -> StepResult {
         let current: KeyRecord? = try record(of: key)
-        try writer?.charge(rows: ExtendedFloat.cost(of: current?.value ?? []) + ExtendedFloat.cost(of: amount))
+        try writer?.charge(
+            rows: ExtendedFloat.cost(of: current?.value ?? []) + ExtendedFloat.cost(of: amount), bytes: 0)
         guard let left = current.map({ ExtendedFloat(text: $0.value) }) ?? .zero,
             let right = ExtendedFloat(text: amount)
         else { return .failed(.notADecimal) }
@@ -45,24 +46,25 @@ extension LiveKeys {
     }
 
     mutating func append(_ suffix: [UInt8], to key: [UInt8]) throws(KeyspaceError) -> StepResult {
-        let current: KeyRecord? = try record(of: key)
-        let start: [UInt8] = current?.value ?? []
-        guard start.count + suffix.count <= KeyValueLimits.valueBytesMax else { return .failed(.valueTooLong) }
-        try replace(current, key: key, value: start + suffix)
-        return .number(Int64(start.count + suffix.count))
+        var current = try record(of: key) ?? KeyRecord(key: key)
+        guard current.value.count + suffix.count <= KeyValueLimits.valueBytesMax else { return .failed(.valueTooLong) }
+        try edit(&current) { $0.append(contentsOf: suffix) }
+        return .number(Int64(current.value.count))
     }
 
     mutating func overwrite(_ key: [UInt8], at offset: Int, with bytes: [UInt8]) throws(KeyspaceError) -> StepResult {
         guard offset >= 0 else { return .failed(.outOfRange) }
-        let current: KeyRecord? = try record(of: key)
-        var value: [UInt8] = current?.value ?? []
-        guard !bytes.isEmpty else { return .number(Int64(value.count)) }
+        var current = try record(of: key) ?? KeyRecord(key: key)
+        guard !bytes.isEmpty else { return .number(Int64(current.value.count)) }
         guard offset <= KeyValueLimits.valueBytesMax - bytes.count else { return .failed(.valueTooLong) }
         let end: Int = offset + bytes.count
-        value.append(contentsOf: repeatElement(0, count: max(0, end - value.count)))
-        value.replaceSubrange(offset..<end, with: bytes)
-        try replace(current, key: key, value: value)
-        return .number(Int64(value.count))
+        let added = max(0, end - current.value.count)
+        try chargeCopy(bytes: added)
+        try edit(&current) { value in
+            value.append(contentsOf: repeatElement(0, count: added))
+            value.replaceSubrange(offset..<end, with: bytes)
+        }
+        return .number(Int64(current.value.count))
     }
 
     mutating func expire(
@@ -86,7 +88,7 @@ extension LiveKeys {
         guard let original = try record(of: source) else { return .failed(.noSuchKey) }
         guard source != target else { return .done(replaces) }
         if !replaces, try record(of: target) != nil { return .done(false) }
-        if deletesSource { try delete(original) }
+        if deletesSource { try delete(original) } else { try chargeCopy(bytes: original.value.count) }
         try put(key: target, value: original.value, lease: original.lease, deadline: original.deadline)
         return .done(true)
     }

@@ -1,5 +1,8 @@
 // The keys as one transaction sees them: without the expired ones, and within the limits of its work. An expired key is
 // never just hidden, because a clock that goes back would bring it back. A command deletes it; a read reports it.
+//
+// With net counting, only the last value of a key counts as written, and a value counts as read only when it is fetched
+// or copied. Without it every step counts whole values, as entries below feature level 7 must.
 
 struct LiveKeys<Keys: KeyspaceReader> {
     let stored: Keys
@@ -13,8 +16,11 @@ struct LiveKeys<Keys: KeyspaceReader> {
     private var readBytesLeft: Int = KeyspaceLimits.readBytesMax
     private var deletedKeysLeft: Int = KeyspaceLimits.keysDeletedMax
     private var writtenBytesLeft: Int = KeyspaceLimits.writtenBytesMax
+    private let countsNet: Bool
+    private var cache: RecordCache = RecordCache()
 
-    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64) {
+    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsNet: Bool) {
+        self.countsNet = countsNet
         self.stored = stored
         self.writer = writer
         self.now = now
@@ -24,11 +30,31 @@ struct LiveKeys<Keys: KeyspaceReader> {
     /// The record of a key. At a given revision, a record counts until it was deleted, whatever its deadline.
     mutating func record(of key: [UInt8], at revision: UInt64? = nil) throws(KeyspaceError) -> KeyRecord? {
         guard readBytesLeft > 0 else { throw Self.readsTooMuch }
+        if revision == nil, let record = cache.record(of: key) { return record }
         guard let record = try stored.record(of: key, at: revision) else { return nil }
-        readBytesLeft -= key.count + record.value.count
-        guard revision == nil, record.isExpired(at: now) else { return record }
+        let isExpired = revision == nil && record.isExpired(at: now)
+        if !countsNet || record.modRevision <= stored.revision {
+            readBytesLeft -= key.count + record.value.count
+            if countsNet, revision == nil, !isExpired { cache.note(record) }
+        }
+        guard isExpired else { return record }
         try dispose(ofExpired: record)
         return nil
+    }
+
+    /// Counts bytes that a step copies or fills, which the net size of its write may not show.
+    mutating func chargeCopy(bytes: Int) throws(KeyspaceError) {
+        guard countsNet else { return }
+        readBytesLeft -= bytes
+        try writer?.charge(rows: 0, bytes: bytes)
+    }
+
+    /// Edits a record that was just read, and stores it. Many edits of one key copy its value once.
+    mutating func edit(_ record: inout KeyRecord, _ body: (inout [UInt8]) -> Void) throws(KeyspaceError) {
+        let released = try requireWriter().releaseValue(of: record.key)
+        if countsNet { writtenBytesLeft += released }
+        body(&record.value)
+        try put(key: record.key, value: record.value, lease: record.lease, deadline: record.deadline)
     }
 
     /// Visits the records of a span in ascending order, until `body` returns false. A limit refuses the transaction,
@@ -85,6 +111,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     }
 
     mutating func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+        willChange(key)
         writtenBytesLeft -= key.count + value.count
         guard writtenBytesLeft >= 0 else { throw Self.writesTooMuch }
         try requireWriter().put(key: key, value: value, lease: lease, deadline: deadline)
@@ -93,6 +120,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     mutating func delete(_ record: KeyRecord) throws(KeyspaceError) {
         guard deletedKeysLeft > 0 else { throw Self.deletesTooMany }
         deletedKeysLeft -= 1
+        willChange(record.key)
         try requireWriter().delete(record)
     }
 
@@ -113,8 +141,15 @@ struct LiveKeys<Keys: KeyspaceReader> {
         return records
     }
 
-    func deleteAll() throws(KeyspaceError) {
-        try requireWriter().deleteAll()
+    mutating func deleteAll() throws(KeyspaceError) {
+        cache = RecordCache()
+        try requireWriter().deleteAll(countsNet: countsNet)
+    }
+
+    private mutating func willChange(_ key: [UInt8]) {
+        guard countsNet else { return }
+        cache.remove(key)
+        if writtenBytesLeft < KeyspaceLimits.writtenBytesMax { writtenBytesLeft += writer?.pendingBytes(of: key) ?? 0 }
     }
 
     private mutating func dispose(ofExpired record: KeyRecord) throws(KeyspaceError) {

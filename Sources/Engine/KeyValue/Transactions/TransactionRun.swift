@@ -11,14 +11,16 @@ enum LocalRead {
 
 extension KeyTransaction {
     /// Runs the transaction as a command of the log. After an error, the caller drops its writes.
-    func apply(to keys: some KeyspaceWriter, now: Int64) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: keys, now: now))
+    func apply(
+        to keys: some KeyspaceWriter, now: Int64, countsNet: Bool = false
+    ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: keys, now: now, countsNet: countsNet))
         return try run.outcome(of: self)
     }
 
     /// Runs a transaction that can't write.
     func read(from keys: some KeyspaceReader, now: Int64) throws(KeyspaceError) -> LocalRead {
-        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: nil, now: now))
+        var run: TransactionRun = TransactionRun(LiveKeys(keys, writer: nil, now: now, countsNet: true))
         do {
             let outcome: KeyspaceAnswer.Outcome = try run.outcome(of: self)
             if run.keys.expired.isEmpty { return .answered(outcome) }
@@ -86,7 +88,8 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
         switch step {
         case .range(let query):
-            return .range(try keys.page(query, room: answerBytesLeft))
+            let page = try keys.page(query, room: answerBytesLeft)
+            return query.part?.result(for: page.records.first?.value ?? []) ?? .range(page)
         case .put(let put):
             return try keys.put(put)
         case .delete(.key(let key), let ifValue, let returnsPrevious):

@@ -1,0 +1,39 @@
+// Reads that need less than a whole value, with the meaning of Redis's STRLEN and GETRANGE.
+
+/// What a read wants of a value. A missing key has the empty value.
+package enum ValuePart: Hashable, Sendable {
+    /// Gives `.number`.
+    case length
+    /// Both ends are included. A negative position counts from the end, and stops at the first byte. Gives `.bytes`.
+    case bytes(start: Int64, end: Int64)
+
+    /// Cuts the part out of a value.
+    package func result(for value: [UInt8]) -> StepResult {
+        guard case .bytes(let start, let end) = self else { return .number(Int64(value.count)) }
+        guard start >= 0 || end >= 0 || start <= end else { return .bytes([]) }
+        let first = max(0, start < 0 ? value.count + Int(start) : Int(start))
+        let last = min(value.count - 1, max(0, end < 0 ? value.count + Int(end) : Int(end)))
+        return .bytes(first <= last ? Array(value[first...last]) : [])
+    }
+}
+
+extension KeyTransaction {
+    /// The transaction as members below feature level 7 can read it.
+    var withWholeValues: KeyTransaction {
+        KeyTransaction(
+            if: comparisons, then: success.map(\.withWholeValues), else: failure.map(\.withWholeValues),
+            seesEarlierSteps: seesEarlierSteps)
+    }
+}
+
+extension TransactionStep {
+    fileprivate var withWholeValues: TransactionStep {
+        switch self {
+        case .range(var query):
+            query.part = nil
+            return .range(query)
+        case .transaction(let nested): return .transaction(nested.withWholeValues)
+        default: return self
+        }
+    }
+}

@@ -1,0 +1,31 @@
+// The stored records that one transaction has read, so that many steps on a large value fetch it once. Its bounds
+// decide what a transaction costs, so changing one needs a feature level.
+
+/// Records by their keys.
+struct RecordCache {
+    /// A transaction that has read less keeps nothing, and so allocates nothing.
+    private static let startBytes: Int = 256 << 10
+    private static let bytesMax: Int = 64 << 20
+
+    /// Only looked up.
+    private var records: [[UInt8]: KeyRecord] = [:]
+    private var keptBytes: Int = 0
+    private var readBytes: Int = 0
+
+    func record(of key: [UInt8]) -> KeyRecord? { records.isEmpty ? nil : records[key] }
+
+    /// Takes a record that was read from the store. A full cache starts again.
+    mutating func note(_ record: KeyRecord) {
+        let bytes = record.key.count + record.value.count
+        readBytes += bytes
+        guard readBytes > Self.startBytes else { return }
+        if keptBytes + bytes > Self.bytesMax { (records, keptBytes) = ([:], 0) }
+        records[record.key] = record
+        keptBytes += bytes
+    }
+
+    mutating func remove(_ key: [UInt8]) {
+        guard !records.isEmpty, let record = records.removeValue(forKey: key) else { return }
+        keptBytes -= key.count + record.value.count
+    }
+}
