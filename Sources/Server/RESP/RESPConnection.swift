@@ -33,6 +33,7 @@ final class RESPConnection: ChannelDuplexHandler {
     private let information: RESPInformation
     private let cursors: RESPCursors
     private let operations: RESPOperations
+    let writeOrder: WriteOrder? = WriteOrder()
 
     private var context: ChannelHandlerContext?
     /// This connection, for timers to carry; nil once closed, which breaks the cycle.

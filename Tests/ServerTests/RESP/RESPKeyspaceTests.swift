@@ -113,6 +113,17 @@ import Testing
         #expect(redis.node.lastIndex - before >= 4)
     }
 
+    /// The SETNX read more than a chain's share of an entry. Each later write would change their answers.
+    @Test(arguments: [FeatureLevel.keyspace, FeatureLevel.writeChains])
+    func deferredWritesKeepTheirOrder(level: UInt32) throws {
+        let redis = try SteppedRedis(SteppedNode(level: level))
+        #expect(try redis.ask("SETRANGE k 499999 x") == ":500000")
+        let rest = "DEL k; SETNX k 1; INCR k; SET k 5; INCR k; SET k 7 EX 100; MULTI; APPEND k 0; STRLEN k; EXEC; GET k"
+        let answers = ":1 :1 :2 +OK :6 +OK +OK +QUEUED +QUEUED *2 :2 :2 70"
+        let found = try redis.ask(String(repeating: "SETNX k v; ", count: 150) + rest)
+        #expect(found == String(repeating: ":0 ", count: 150) + answers)
+    }
+
     @Test func aSessionRepeatsTheAnswerOfAnyWrite() throws {
         let redis = try SteppedRedis()
         let prefix = "SESSION \(try redis.ask("SESSION OPEN").dropFirst()) SEQ"

@@ -37,6 +37,13 @@ package protocol KeyClient: AnyObject {
 
     /// Sends the accepted answers. It is not called for those that were given inside a call of the connection's own.
     func sendAnswers()
+
+    /// Nil if the writes that the client has in flight together may apply in any order.
+    var writeOrder: WriteOrder? { get }
+}
+
+extension KeyClient {
+    package var writeOrder: WriteOrder? { nil }
 }
 
 /// Who asks, and where the answer goes.

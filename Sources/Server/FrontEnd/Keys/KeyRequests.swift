@@ -2,7 +2,9 @@
 // goes to the engine together when the pass ends: the writes as few proposals, the reads under one confirmation.
 //
 // Writes reach the log in the order of their submission. A refused request must never reach the store.
+// A write that an entry defers is proposed again; its client never learns of that.
 import AccessControl
+import Base
 import Cluster
 package import KeyValue
 import NIOCore
@@ -18,6 +20,13 @@ package final class KeyRequests {
 
     private var writes = KeyValueWrites()
     private var writers: RequestBatch?
+    /// Those of `writes` that an entry may defer.
+    private var deferrable: [DeferrableWrite] = []
+    /// The connections that have such writes in flight.
+    private var busyOrders: Int = 0
+    /// Loops and nodes begin at different slots, so that their chains rarely share one.
+    private var chainSlot: UInt8 = .random(in: 0...UInt8.max)
+    private var knownBreak: UInt64 = 0
     /// Nearly always one.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
@@ -55,7 +64,7 @@ package final class KeyRequests {
 
     /// Submits a put without a session. The buffers are read only during the call.
     package func put(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ request: KeyRequest) {
-        guard !request.caller.isChecked else {
+        guard !request.caller.isChecked, !isBehindDeferrable(request) else {
             return submit(.write(.put(key: Array(key), value: Array(value)), session: nil), request)
         }
         guard let write = open.admit(request, isWrite: true), started(for: write) != nil else { return }
@@ -139,7 +148,8 @@ package final class KeyRequests {
                 return open.answer(write, with: .failed(failure))
             }
         }
-        guard started(for: write) != nil else { return }
+        guard let reads = started(for: write) else { return }
+        if change.isDelete || isBehindDeferrable(write.request) { return enqueue(.change(change), write, reads.store) }
         do throws(RequestError) {
             try writes.append(change)
             addWriter(write)
@@ -159,7 +169,11 @@ package final class KeyRequests {
                 return open.answer(write, with: .refused(error))
             }
         }
-        guard started(for: write) != nil else { return }
+        guard let reads = started(for: write) else { return }
+        if isBehindDeferrable(write.request) {
+            let put = OwnedWrite.expiringPut(key: Array(key), value: Array(value), milliseconds: milliseconds)
+            return enqueue(put, write, reads.store)
+        }
         do throws(RequestError) {
             try writes.put(key: key, value: value, milliseconds: milliseconds)
             addWriter(write)
@@ -201,17 +215,12 @@ package final class KeyRequests {
     }
 
     private func add(_ wanted: KeyspaceRequest, _ session: WriteSequence?, _ write: OpenRequest) {
-        guard let (permitted, _) = check(wanted, session: session, write) else { return }
+        guard let (permitted, reads) = check(wanted, session: session, write) else { return }
         var write: OpenRequest = write
         if write.request.caller.isUser || permitted.isAdministrative {
             write.keyspace = OpenRequest.Keyspace(permitted)
         }
-        do throws(RequestError) {
-            try writes.append(permitted, session: session)
-            addWriter(write)
-        } catch {
-            open.answer(write, with: .failed(error))
-        }
+        enqueue(.request(permitted, session: session), write, reads.store)
     }
 
     /// Returns the request as the store may get it, or answers it.
@@ -239,6 +248,79 @@ package final class KeyRequests {
         return nil
     }
 
+    // MARK: Writes that an entry may defer
+
+    private func isBehindDeferrable(_ request: KeyRequest) -> Bool {
+        busyOrders > 0 && request.client.writeOrder?.isBusy == true
+    }
+
+    private func enqueue(_ write: OwnedWrite, _ admitted: OpenRequest, _ store: any KeyValueBatchService) {
+        let order = admitted.request.client.writeOrder
+        if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: write, open: admitted)) }
+        send(write, admitted, in: order, store)
+    }
+
+    /// Adds a write whose turn has come to the pass's writes.
+    private func send(
+        _ write: OwnedWrite, _ admitted: OpenRequest, in order: WriteOrder?, _ store: any KeyValueBatchService
+    ) {
+        let (allowsChains, isBehind) = (store.allowsChains, order?.isBusy == true)
+        let isPlain =
+            switch write {
+            case .request: false
+            // A delete copies its values to the history, and an entry with too many of them would lose that.
+            case .change(let change): !(change.isDelete && order != nil && allowsChains && store.keepsHistory)
+            case .expiringPut: true
+            }
+        var chain = isBehind ? order?.chain : nil
+        if order != nil, allowsChains, !isBehind, !isPlain {
+            chainSlot &+= 1
+            chain = ChainID(slot: chainSlot, knownBreak: knownBreak)
+        }
+        do throws(RequestError) {
+            try writes.append(write, in: chain, countsNet: allowsChains)
+        } catch {
+            return open.answer(admitted, with: .failed(error))
+        }
+        addWriter(admitted)
+        guard isBehind || !isPlain else { return }
+        if order != nil, !isBehind { busyOrders += 1 }
+        let number = order?.send(in: chain, isPlain: isPlain) ?? 0
+        deferrable.append(DeferrableWrite(write: write, order: order, number: number, countsNet: allowsChains))
+    }
+
+    /// Answers a write, or proposes it again.
+    /// - Parameter admitted: nil if the request was answered at its deadline.
+    private func finish(
+        _ sent: DeferrableWrite, _ admitted: OpenRequest?, with applied: CommandAnswer,
+        _ store: any KeyValueBatchService
+    ) {
+        let deferral = applied.deferral
+        knownBreak = max(knownBreak, deferral ?? 0)
+        var isApplied = false
+        if let admitted {
+            if deferral == nil, sent.countsNet || !(store.allowsChains && sent.mayFitNet(after: applied)) {
+                if case .success = applied.result { isApplied = true }
+                open.answer(admitted, with: admitted.answer(to: sent.write, from: applied))
+            } else if let order = sent.order {
+                order.takeBack(WriteOrder.Waiter(write: sent.write, open: admitted), number: sent.number)
+            } else {
+                send(sent.write, admitted, in: nil, store)
+            }
+        }
+        guard let order = sent.order else { return }
+        order.end(isApplied: isApplied)
+        guard !order.isBusy else { return }
+        busyOrders -= 1
+        while let waiter = order.dequeue(now: MonotonicClock.now) {
+            if waiter.open.deadline > MonotonicClock.now() {
+                send(waiter.write, waiter.open, in: order, store)
+            } else {
+                open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
+            }
+        }
+    }
+
     // MARK: The end of a pass
 
     private func beginBatch() -> RequestBatch {
@@ -264,17 +346,25 @@ package final class KeyRequests {
 
     private func propose(_ batch: RequestBatch, to store: any KeyValueBatchService) {
         let runs = writes.drain()
-        var starts = [0]
-        for run in runs { starts.append(starts[starts.count - 1] + run.count) }
-        let answered = open.mailbox.callback { [open, starts] (run: Int, result: Result<RunAnswer, RequestError>) in
-            for place in starts[run]..<starts[run + 1] {
-                guard let write = batch.take(place) else { continue }
-                switch result {
-                case .success(.first(let first)):
-                    open.answer(write, with: .number(first &+ UInt64(place - starts[run])))
-                case .success(.each(let answers)):
-                    open.answer(write, with: write.answer(from: answers[place - starts[run]]))
-                case .failure(let error): open.answer(write, with: .failed(error))
+        let sent = exchange(&deferrable, with: [])
+        deferrable.reserveCapacity(sent.count)
+        // Where each run begins in `batch` and in `sent`.
+        var starts = [(batch: 0, sent: 0)]
+        for run in runs {
+            let last = starts[starts.count - 1]
+            starts.append((last.batch + run.count, last.sent + (run.isAnsweredEach ? run.count : 0)))
+        }
+        let answered = open.mailbox.callback { [self, starts] (run: Int, result: Result<RunAnswer, RequestError>) in
+            let (start, end) = (starts[run], starts[run + 1])
+            for place in 0..<end.batch - start.batch {
+                let write = batch.take(start.batch + place)
+                if start.sent < end.sent {
+                    finish(sent[start.sent + place], write, with: result.answer(at: place), store)
+                } else if let write {
+                    switch result {
+                    case .success(.first(let first)): open.answer(write, with: .number(first &+ UInt64(place)))
+                    default: open.answer(write, with: KeyAnswer(result.answer(at: place).result))
+                    }
                 }
             }
         }
@@ -284,7 +374,8 @@ package final class KeyRequests {
 
 extension OpenRequest {
     /// What the client is told of a write that went through the log.
-    fileprivate func answer(from applied: CommandAnswer) -> KeyAnswer {
+    fileprivate func answer(to write: OwnedWrite, from applied: CommandAnswer) -> KeyAnswer {
+        guard case .request = write else { return KeyAnswer(applied.result) }
         switch applied.keyspaceAnswer {
         case .failure(let error): return .failed(error)
         case .success(let answer):
@@ -304,6 +395,13 @@ extension KeyRequest {
 }
 
 extension KeyValueChange {
+    fileprivate var isDelete: Bool {
+        switch self {
+        case .write(.delete, _), .write(.deleteCounting, _): true
+        default: false
+        }
+    }
+
     /// The client number of the session that the change uses.
     fileprivate var session: UInt64? {
         switch self {

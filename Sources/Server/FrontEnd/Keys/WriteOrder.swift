@@ -1,0 +1,77 @@
+// Keeps one connection's writes in order although an entry may defer some. While such a write is in flight, later ones
+// join its chain or wait here. None may be proposed in another chain before the last of the old one is answered.
+import KeyValue
+import NIOCore
+
+/// The writes of a connection that may be deferred, and those behind them. The connection bounds their number.
+package final class WriteOrder {
+    /// A write that is not in the log.
+    struct Waiter {
+        let write: OwnedWrite
+        var open: OpenRequest
+    }
+
+    /// Waiting writes are proposed until a chain has this many bytes. Each break writes them to the log once more.
+    static let resumedBytesMax: Int = 256 << 10
+    /// After this many plain writes in a row the chain ends, because they are cheaper outside.
+    static let plainWritesMax: Int = 1024
+
+    /// That of the writes in flight. Nil while the cluster has no chains; only one write is in flight then.
+    private(set) var chain: ChainID?
+    private var inFlight: Int = 0
+    private var sentCount: UInt64 = 0
+    private var plainWrites: Int = 0
+    private var resumedBytes: Int = 0
+    private var deferred: [(number: UInt64, waiter: Waiter)] = []
+    private lazy var waiting: CircularBuffer<Waiter> = CircularBuffer()
+    /// When a write was last applied while others waited, on the monotonic clock.
+    private var lastProgress: UInt64 = 0
+    private var hasProgressed: Bool = false
+
+    /// Creates the order of a new connection.
+    package init() {}
+
+    var isBusy: Bool { inFlight > 0 }
+
+    /// Whether a new write must be enqueued.
+    var mustWait: Bool { isBusy && !(takesMore && waiting.isEmpty) }
+
+    private var takesMore: Bool { chain != nil && deferred.isEmpty && plainWrites < Self.plainWritesMax }
+
+    func enqueue(_ waiter: Waiter) { waiting.append(waiter) }
+
+    /// Counts a proposed write, and returns its number.
+    func send(in chain: ChainID?, isPlain: Bool) -> UInt64 {
+        self.chain = chain
+        inFlight += 1
+        sentCount += 1
+        plainWrites = isPlain ? plainWrites + 1 : 0
+        return sentCount
+    }
+
+    /// Keeps a write that was deferred. Call it before ``end(isApplied:)``.
+    func takeBack(_ waiter: Waiter, number: UInt64) { deferred.append((number, waiter)) }
+
+    /// Notes that the store has answered a write.
+    func end(isApplied: Bool) {
+        inFlight -= 1
+        hasProgressed = hasProgressed || isApplied
+        guard inFlight == 0 else { return }
+        resumedBytes = 0
+        guard !deferred.isEmpty else { return }
+        for (_, waiter) in exchange(&deferred, with: []).sorted(by: { $0.number > $1.number }) {
+            waiting.prepend(waiter)
+        }
+    }
+
+    /// The next write that may be proposed. Its time counts from the connection's last progress.
+    func dequeue(now: () -> UInt64) -> Waiter? {
+        guard !isBusy || takesMore && resumedBytes < Self.resumedBytesMax, var waiter = waiting.popFirst() else {
+            return nil
+        }
+        if exchange(&hasProgressed, with: false) { lastProgress = now() }
+        resumedBytes += waiter.write.byteCount
+        waiter.open.deadline = max(waiter.open.deadline, lastProgress + waiter.open.request.timeout)
+        return waiter
+    }
+}
