@@ -47,7 +47,9 @@ extension RESPCommand {
         RESPCommand("append", 3, edits, .one, "Adds bytes to the end of a value.") {
             .plan(.number(.append(key: $0.argument(1), suffix: $0.argument(2))))
         },
-        RESPCommand("strlen", 2, reads, .one, "Gives the length of a value.") { .plan(length(of: $0.argument(1))) },
+        RESPCommand("strlen", 2, reads, .one, "Gives the length of a value.") {
+            .plan(part(.length, of: $0.argument(1)))
+        },
         RESPCommand("getrange", 4, "readonly", .one, "Reads a part of a value.", read: getRange),
         RESPCommand("substr", 4, "readonly", .one, "Reads a part of a value, as GETRANGE does.", read: getRange),
         RESPCommand("setrange", 4, writes, .one, "Overwrites a part of a value.", read: setRange),
@@ -182,27 +184,26 @@ extension RESPCommand {
 
     // MARK: Parts of values
 
-    private static func length(of key: [UInt8]) -> RESPPlan {
-        .read(key, .records) { record, _ in .integer(record?.value.count ?? 0) }
+    private static func part(_ part: ValuePart, of key: [UInt8]) -> RESPPlan {
+        var query = RangeQuery(.key(key))
+        query.part = part
+        return RESPPlan(.range(query)) { given in
+            let result = if case .range = given { part.result(for: given.record?.value ?? []) } else { given }
+            guard case .bytes(let bytes?) = result else { return result.number.map(RESPReply.integer) }
+            return .bulk(bytes)
+        }
     }
 
     private static func getRange(_ parser: RESPParser) -> RESPRequest {
         guard let start = parser.integer(2), let end = parser.integer(3) else { return .notAnInteger }
-        return .plan(
-            .read(parser.argument(1), .records) { record, _ in
-                guard let value = record?.value, start >= 0 || end >= 0 || start <= end else { return .bulk([]) }
-                // A negative position counts from the end, and stops at the first byte.
-                let first: Int = max(0, start < 0 ? value.count + Int(start) : Int(start))
-                let last: Int = min(value.count - 1, max(0, end < 0 ? value.count + Int(end) : Int(end)))
-                return .bulk(first <= last ? Array(value[first...last]) : [])
-            })
+        return .plan(part(.bytes(start: start, end: end), of: parser.argument(1)))
     }
 
     private static func setRange(_ parser: RESPParser) -> RESPRequest {
         guard let offset = parser.integer(2) else { return .notAnInteger }
         guard offset >= 0 else { return .reply(.error("ERR offset is out of range")) }
         let bytes: [UInt8] = parser.argument(3)
-        guard !bytes.isEmpty else { return .plan(length(of: parser.argument(1))) }
+        guard !bytes.isEmpty else { return .plan(part(.length, of: parser.argument(1))) }
         guard Int(offset) <= KeyValueLimits.valueBytesMax - bytes.count else {
             return .reply(RESPReply(StepFailure.valueTooLong))
         }
