@@ -1,5 +1,6 @@
 // Produce: record batches for partitions. Versions 0 to 2 carry older record formats. They are described because
 // librdkafka compresses only for a broker that lists version 0 (KAFKA-18659).
+package import NIOCore
 
 package struct ProduceRequest: KafkaRequest {
     package typealias Response = ProduceResponse
@@ -46,6 +47,12 @@ package struct ProduceRequest: KafkaRequest {
         coder.field(&timeoutMs)
         coder.field(&topics)
     }
+}
+
+extension ProduceRequest {
+    /// Reads ``acks`` from what follows the header, without copying the batches. It is right for a request without a
+    /// transactional id: from version 3 on, two bytes then precede the field in both encodings.
+    package static func peekAcks(in body: ByteBuffer) -> Int16? { body.getInteger(at: body.readerIndex + 2) }
 }
 
 package struct ProduceResponse: KafkaResponse {

@@ -43,14 +43,13 @@ final class KafkaContext: Sendable {
     let clientID: String
     /// Reached when the client has stopped sending, or the node drains.
     let end: StreamEnd = StreamEnd()
-    /// The pause that the rates asked for when the request began.
-    private let pauseNanoseconds: UInt64
+    let terms: KafkaThrottle.Terms
     private let state: Mutex<State>
 
     init(_ header: KafkaRequestHeader, _ session: KafkaSession, _ admission: KafkaSession.Admission) {
         self.session = session
         (version, correlationID, clientID) = (header.version, header.correlationID, header.clientID)
-        (caller, pauseNanoseconds) = (admission.caller, admission.pauseNanoseconds)
+        (caller, terms) = (admission.caller, admission.terms)
         state = Mutex(State(doubt: admission.doubt))
     }
 
@@ -58,7 +57,7 @@ final class KafkaContext: Sendable {
     var produceQueue: ProduceQueue { session.produceQueue }
     var brokers: KafkaBrokers { brokers(services.members()) }
     /// The most bytes of records that a Fetch may collect now.
-    var answerBytesMax: Int { session.server.fetchBytesMax }
+    var answerBytesMax: Int { min(session.server.fetchBytesMax, caller.bytesPerSecond) }
 
     func brokers(_ members: [MemberAddress]) -> KafkaBrokers { KafkaBrokers(members, reachedAt: session.localAddress) }
 
@@ -69,6 +68,10 @@ final class KafkaContext: Sendable {
     func check(
         _ operation: ServiceOperation, denied: KafkaErrorCode, unavailable: KafkaErrorCode = .requestTimedOut
     ) -> KafkaFailure? {
+        if terms.isDeclined {
+            note(RequestOutcome.rejected)
+            return KafkaFailure(unavailable, "a rate is reached; nothing was stored; slow down and try again")
+        }
         if case .anyone = caller.identity { return nil }
         guard let refusal: AccessRefusal = state.withLock({ $0.doubt }) ?? services.requests.refusal(operation, caller)
         else { return nil }
@@ -124,7 +127,8 @@ final class KafkaContext: Sendable {
 
     /// How long the client should pause, so that its next request is within the rates.
     var throttleMilliseconds: Int32 {
-        Int32(clamping: (max(pauseNanoseconds, caller.pauseNanoseconds()) + 999_999) / 1_000_000)
+        let pause = max(terms.pauseNanoseconds, caller.pauseNanoseconds(withBytes: terms.countsBytes))
+        return Int32(clamping: (min(pause, terms.pauseNanosecondsMax) + 999_999) / 1_000_000)
     }
 
     func record(in metrics: OperationMetrics) {

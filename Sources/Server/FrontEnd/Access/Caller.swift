@@ -156,12 +156,20 @@ package final class Caller: Sendable {
     }
 
     /// Counts a request unless a rate is reached. For a protocol that delays such a request instead of refusing it.
-    package func admitIfRoom(bytes: Int, isUrgent: Bool) -> Bool {
+    /// - Parameter bytes: nil if no rate of bytes applies.
+    package func admitIfRoom(bytes: Int?, isUrgent: Bool) -> Bool {
         authenticator.limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent) == nil
     }
 
     /// How long the caller must pause until the rates have room; 0 if they have.
-    package func pauseNanoseconds() -> UInt64 { authenticator.limits.timeUntilRoom(host: origin.host, user: user) }
+    package func pauseNanoseconds(withBytes: Bool = true) -> UInt64 {
+        authenticator.limits.timeUntilRoom(host: origin.host, user: user, withBytes: withBytes)
+    }
+
+    /// The lowest rate of bytes that applies to the caller; `Int.max` without one.
+    package var bytesPerSecond: Int {
+        isUser ? authenticator.limits.bytesPerSecond.user : authenticator.limits.bytesPerSecond.other
+    }
 
     /// Counts more bytes of an admitted request, or those of its answer. Later requests pay for them.
     package func count(bytes: Int) {

@@ -16,14 +16,15 @@ package final class RequestLimits: Sendable {
         }
 
         /// The unit that is used up; nil if there is room.
-        func exhausted(_ name: String?, requests count: Int, now: UInt64) -> String? {
+        func exhausted(_ name: String?, requests count: Int, withBytes: Bool, now: UInt64) -> String? {
             guard let name else { return nil }
             if count > 0, requests.isFull(name, now: now) { return "requests" }
-            return bytes.isFull(name, now: now) ? "bytes" : nil
+            return withBytes && bytes.isFull(name, now: now) ? "bytes" : nil
         }
 
-        func timeUntilRoom(_ name: String?, now: UInt64) -> UInt64 {
-            name.map { max(requests.timeUntilRoom($0, now: now), bytes.timeUntilRoom($0, now: now)) } ?? 0
+        func timeUntilRoom(_ name: String?, withBytes: Bool, now: UInt64) -> UInt64 {
+            guard let name else { return 0 }
+            return max(requests.timeUntilRoom(name, now: now), withBytes ? bytes.timeUntilRoom(name, now: now) : 0)
         }
 
         mutating func add(requests count: Int, bytes byteCount: Int, to name: String?, now: UInt64) {
@@ -47,6 +48,8 @@ package final class RequestLimits: Sendable {
     let hasRates: Bool
     /// Whether the size of a message matters.
     package let countsBytes: Bool
+    /// The lowest rate of bytes for a user, and for any other caller; `Int.max` without one.
+    let bytesPerSecond: (user: Int, other: Int)
     private let userConnectionsMax: Int
     private let now: @Sendable () -> UInt64
     private let state: Mutex<State>
@@ -57,23 +60,29 @@ package final class RequestLimits: Sendable {
         let rates = [settings.clientRate, settings.userRate, settings.nodeRate]
         hasRates = rates.contains { $0 != AccessSettings.Rate() }
         countsBytes = rates.contains { $0.bytes > 0 }
+        let bytes = rates.map { $0.bytes == 0 ? Int.max : Int(clamping: $0.bytes) }
+        bytesPerSecond = (min(bytes[0], bytes[1], bytes[2]), min(bytes[0], bytes[2]))
         userConnectionsMax = settings.userConnectionsMax
         self.now = now
         state = Mutex(State(client: Buckets(rates[0]), user: Buckets(rates[1]), node: Buckets(rates[2])))
     }
 
-    /// Counts requests and bytes if every bucket has room.
+    /// Counts requests and bytes if every bucket has room. With nil for `bytes`, no rate of bytes applies.
     /// - Parameter isUrgent: the node's own limit does not apply, so that operators can see and end an overload.
     /// - Returns: the refusal, or nil.
-    package func admit(requests: Int, bytes: Int, host: String, user: String?, isUrgent: Bool = false) -> AccessRefusal?
+    package func admit(requests: Int, bytes: Int?, host: String, user: String?, isUrgent: Bool = false)
+        -> AccessRefusal?
     {
         guard hasRates else { return nil }
         let now = now()
         let limit: String? = state.withLock { state in
-            if let unit = state.client.exhausted(host, requests: requests, now: now) { return "client-" + unit }
-            if let unit = state.user.exhausted(user, requests: requests, now: now) { return "user-" + unit }
-            if !isUrgent, let unit = state.node.exhausted("", requests: requests, now: now) { return unit }
-            state.add(requests: requests, bytes: bytes, host: host, user: user, now: now)
+            func exhausted(_ buckets: Buckets, _ name: String?) -> String? {
+                buckets.exhausted(name, requests: requests, withBytes: bytes != nil, now: now)
+            }
+            if let unit = exhausted(state.client, host) { return "client-" + unit }
+            if let unit = exhausted(state.user, user) { return "user-" + unit }
+            if !isUrgent, let unit = exhausted(state.node, "") { return unit }
+            state.add(requests: requests, bytes: bytes ?? 0, host: host, user: user, now: now)
             return nil
         }
         return limit.map {
@@ -82,13 +91,14 @@ package final class RequestLimits: Sendable {
     }
 
     /// Nanoseconds until every bucket of this client has room.
-    func timeUntilRoom(host: String, user: String?) -> UInt64 {
+    func timeUntilRoom(host: String, user: String?, withBytes: Bool = true) -> UInt64 {
         guard hasRates else { return 0 }
         let now: UInt64 = now()
         return state.withLock {
             max(
-                $0.client.timeUntilRoom(host, now: now), $0.user.timeUntilRoom(user, now: now),
-                $0.node.timeUntilRoom("", now: now))
+                $0.client.timeUntilRoom(host, withBytes: withBytes, now: now),
+                $0.user.timeUntilRoom(user, withBytes: withBytes, now: now),
+                $0.node.timeUntilRoom("", withBytes: withBytes, now: now))
         }
     }
 

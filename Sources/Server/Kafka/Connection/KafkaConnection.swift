@@ -2,8 +2,8 @@
 // requests. Everything here runs on the connection's event loop.
 //
 // Produce requests overlap with each other; any other request runs alone. While a request must wait (for earlier
-// ones, for a rate, or for the client to read), the node stops reading. A request that can't be understood ends the
-// connection, as in Kafka: the protocol has no answer for it.
+// ones, for a rate, or for the client to read), the node stops reading, unless ``KafkaThrottle`` looks for heartbeats.
+// A request that can't be understood ends the connection, as in Kafka: the protocol has no answer for it.
 import Base
 import FrontEndKit
 import KafkaProtocol
@@ -48,8 +48,9 @@ final class KafkaConnection: ChannelDuplexHandler {
     private var mailbox: KafkaMailbox?
     private var stage: Stage = .open
     private var clearance: Clearance = .unasked
+    private var throttle: KafkaThrottle = KafkaThrottle()
     private var isInputClosed: Bool = false
-    /// A request waits, so nothing more is read.
+    /// A request waits.
     private var isStalled: Bool = false
     private var isReadWanted: Bool = false
     private var isProceeding: Bool = false
@@ -133,8 +134,10 @@ extension KafkaConnection {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
     func read(context: ChannelHandlerContext) {
-        if isStalled { isReadWanted = true } else { context.read() }
+        if mayRead { context.read() } else { isReadWanted = true }
     }
+
+    private var mayRead: Bool { !isStalled || throttle.readsAhead(of: input) && !server.isShortOfMemory }
 
     private func release() {
         stage = .closed
@@ -188,7 +191,7 @@ extension KafkaConnection {
         }
         if isInputClosed, !isStalled { finish() }
         if stage == .finishing, answers.isEmpty { end() }
-        if !isStalled, exchange(&isReadWanted, with: false) { context?.read() }
+        if mayRead, exchange(&isReadWanted, with: false) { context?.read() }
         settleBudget()
     }
 
@@ -239,7 +242,7 @@ extension KafkaConnection {
         guard let entry: KafkaServer.Entry = server.entries[header.key], entry.api.versions.contains(header.version)
         else { return try refuse(header, mailbox) }
         guard answers.allowsRequest(isPipelined: entry.api.isPipelined),
-            let admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes)
+            let admission: KafkaSession.Admission = try admit(entry.api, bytes: bytes, body: rest)
         else { return false }
         let request: KafkaContext = KafkaContext(header, session, admission)
         let slot: KafkaAnswerSlot = KafkaAnswerSlot(
@@ -270,8 +273,8 @@ extension KafkaConnection {
     }
 
     /// Identifies the caller, and counts the request against the rates. Returns nil while the request must wait; the
-    /// connection then proceeds by itself. Kafka's clients expect to be slowed down, not refused.
-    private func admit(_ api: KafkaAPI, bytes: Int) throws -> KafkaSession.Admission? {
+    /// connection then proceeds by itself.
+    private func admit(_ api: KafkaAPI, bytes: Int, body: ByteBuffer) throws -> KafkaSession.Admission? {
         if api.isPublic { return KafkaSession.Admission(caller: session.anonymous) }
         var admission: KafkaSession.Admission = KafkaSession.Admission(caller: try session.identify())
         guard let handle else { return nil }
@@ -286,15 +289,17 @@ extension KafkaConnection {
             }
             return nil
         }
-        guard admission.caller.admitIfRoom(bytes: bytes, isUrgent: api.isUrgent) else {
+        let loop = handle.eventLoop
+        switch throttle.decide(api, bytes: bytes, body: body, from: admission.caller, input: input, on: loop) {
+        case .wait(let pause):
             clearance = .waiting
-            let pause: UInt64 = min(max(admission.caller.pauseNanoseconds(), 1_000_000), 1_000_000_000)
-            handle.eventLoop.scheduleTask(in: .nanoseconds(Int64(pause))) { handle.value.resume(.unasked) }
+            loop.scheduleTask(in: pause) { handle.value.resume(.unasked) }
             return nil
+        case .start(let terms):
+            clearance = .unasked
+            admission.terms = terms
+            return admission
         }
-        clearance = .unasked
-        admission.pauseNanoseconds = admission.caller.pauseNanoseconds()
-        return admission
     }
 
     private func resume(_ clearance: Clearance) {
@@ -327,7 +332,7 @@ extension KafkaConnection {
             }
             guard let (request, entry) = answers.accept(answer, to: number)?.handling else { continue }
             let bytes: Int = answer.frame?.readableBytes ?? 0
-            if !entry.api.isPublic { request.caller.count(bytes: bytes) }
+            if request.terms.countsBytes, !request.terms.isDeclined { request.caller.count(bytes: bytes) }
             if !entry.api.isPipelined { request.record(in: entry.metrics) }
             if entry.api.key == .fetch {
                 server.fetches.subtract(1, ordering: .relaxed)

@@ -17,7 +17,7 @@ final class KafkaSession: Sendable {
         let caller: Caller
         /// Why the caller's permissions may be outdated.
         var doubt: AccessRefusal?
-        var pauseNanoseconds: UInt64 = 0
+        var terms: KafkaThrottle.Terms = KafkaThrottle.Terms()
     }
 
     let server: KafkaServer

@@ -23,6 +23,8 @@ struct FetchHandler {
             response.errorCode = .fetchSessionIDNotFound
             return response
         }
+        // As in Kafka, a throttled Fetch gets a throttle time and no topics.
+        if context.terms.isDeclined { return FetchResponse() }
         return await FetchHandler(request, context).answer()
     }
 
