@@ -23,7 +23,9 @@ struct KafkaAPI: Sendable {
         start = { rest, context, slot, executor in
             let request: Request = try KafkaFrame.readRequest(Request.self, version: context.version, from: rest)
             Task(executorPreference: executor) {
-                KafkaReply<Request>(context: context, slot: slot).send(await handler(request, context))
+                let response = await handler(request, context)
+                if Request.key.goesToAnyBroker { context.closeConnectionIfCutOff() }
+                KafkaReply<Request>(context: context, slot: slot).send(response)
             }
         }
     }
@@ -70,6 +72,16 @@ struct KafkaAPI: Sendable {
         case .describeGroups, .listGroups, .deleteGroups, .offsetDelete, .createTopics, .deleteTopics, .deleteRecords,
             .createPartitions, .describeConfigs, .alterConfigs, .incrementalAlterConfigs, .describeCluster:
             "Admin"
+        }
+    }
+}
+
+extension KafkaAPIKey {
+    /// Whether clients send it to a broker of their choice, so that no error code leads them to another.
+    fileprivate var goesToAnyBroker: Bool {
+        switch self {
+        case .findCoordinator, .initProducerID, .describeConfigs, .alterConfigs, .incrementalAlterConfigs: true
+        default: false
         }
     }
 }

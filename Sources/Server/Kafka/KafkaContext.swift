@@ -2,6 +2,7 @@
 // connection has applied the rates before a handler runs. Permissions are the handler's to check, for each name.
 import AccessControl
 import Base
+import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
@@ -118,9 +119,19 @@ final class KafkaContext: Sendable {
     /// Leaves the time until now out of the metrics, because the client has asked to wait.
     func restartClock() { state.withLock { $0.begun = MonotonicClock.now() } }
 
-    /// Closes the connection once the handler has returned.
+    /// Closes the connection once the handler has returned. The first call counts.
     func closeConnection(because reason: String, sendingAnswer: Bool) {
-        state.withLock { $0.ending = Ending(reason: reason, sendsAnswer: sendingAnswer) }
+        state.withLock { $0.ending = $0.ending ?? Ending(reason: reason, sendsAnswer: sendingAnswer) }
+    }
+
+    /// Closes the connection if the request has failed on a node that is cut off. Clients prefer an open connection, so
+    /// they would repeat the request here for as long as the cut lasts.
+    func closeConnectionIfCutOff() {
+        let outcome = state.withLock { $0.outcome }
+        guard outcome != .ok, outcome != .rejected, ClusterView(services.broker.describe(), self).isCutOff else {
+            return
+        }
+        closeConnection(because: "this node is cut off from the others", sendingAnswer: true)
     }
 
     var ending: Ending? { state.withLock { $0.ending } }

@@ -7,9 +7,13 @@ struct ClusterView {
     let cluster: ClusterDescription
     let brokers: KafkaBrokers
     /// The brokers that a client may ask. Like Kafka, it leaves out those that are down: tools ask every one of them.
+    /// A node without a majority can't tell which are down, and lists all. Clients forget a broker that is not listed.
     let present: [KafkaBrokers.Broker]
-    /// Any node passes changes on to the controller, so this one stands in while there is none.
+    /// Any node passes changes on to the controller, so another stands in while there is none: this one, unless it
+    /// hears no majority.
     let controllerID: Int32
+    /// Whether this node knows no controller, or hears at most half of the members, while some are silent.
+    let isCutOff: Bool
     private let places: [String: Int]
 
     init(_ cluster: ClusterDescription, _ context: KafkaContext) {
@@ -18,12 +22,15 @@ struct ClusterView {
         let down: [String] = cluster.away.filter { name in
             !cluster.topics.contains { $0.partitions.contains { $0.leader?.name == name && !$0.isLeaderLost } }
         }
-        let present: [KafkaBrokers.Broker] = brokers.all.filter { !down.contains($0.name) }
+        let isCutOff = !down.isEmpty && (cluster.controller == nil || down.count * 2 >= cluster.members.count)
+        let present: [KafkaBrokers.Broker] = brokers.all.filter { isCutOff || !down.contains($0.name) }
+        self.isCutOff = isCutOff
         self.cluster = cluster
         self.brokers = brokers
         self.present = present
         let controller: KafkaBrokers.Broker? = present.first { $0.name == cluster.controller?.name }
-        controllerID = (controller ?? brokers[context.services.nodeName])?.id ?? -1
+        let standIn = down.count * 2 >= cluster.members.count ? down.randomElement() : nil
+        controllerID = (controller ?? brokers[standIn ?? context.services.nodeName])?.id ?? -1
         let listed: [(String, Int)] = cluster.topics.enumerated().compactMap { $1.isInternal ? nil : ($1.name, $0) }
         places = Dictionary(listed) { first, _ in first }
     }

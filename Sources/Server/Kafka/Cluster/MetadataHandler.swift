@@ -160,6 +160,9 @@ struct MetadataHandler {
         response.clusterID = view.cluster.clusterID.isEmpty ? nil : view.cluster.clusterID
         response.controllerID = view.controllerID
         response.topics = topics
+        if view.isCutOff, topics.contains(where: { $0.partitions.contains { $0.errorCode != .none } }) {
+            context.closeConnection(because: "other nodes may know more leaders", sendingAnswer: true)
+        }
         if request.includeClusterAuthorizedOperations {
             response.clusterAuthorizedOperations = context.authorizedOperations(on: .cluster)
         }

@@ -4,9 +4,15 @@ import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
+import NIOCore
+import NIOPosix
 
 struct FetchHandler {
     static let partitionsMax: Int = Int(BrokerLimits.partitionsPerClusterMax)
+    /// The interval at which a waiting Fetch checks that this node still leads its partitions.
+    private static let leaderCheckMilliseconds: Int64 = 1000
+    /// A shorter wait has its own timer, because `PendingRequests` notices a deadline up to 50 ms late.
+    private static let coarseWaitMillisecondsMin: Int64 = 500
 
     private let request: FetchRequest
     private let context: KafkaContext
@@ -88,15 +94,36 @@ struct FetchHandler {
         }
     }
 
-    /// Also ends when the client's time is over, when its connection closes, and when the node drains.
+    /// Also ends when the client's time is over, when its connection closes, when the node drains, and when it no
+    /// longer leads one of the partitions.
     private func wait(forBytes bytes: Int, after fetched: FetchedPartitions) async {
+        var left = min(Int64(request.maxWaitMs), PendingRequests.millisecondsMax)
+        let deadline = NIODeadline.now() + .milliseconds(left)
+        repeat {
+            let slice = min(left, Self.leaderCheckMilliseconds)
+            if await hasArrived(bytes: bytes, after: fetched, within: slice) { return }
+            left = min(left - slice, (deadline - .now()).nanoseconds / 1_000_000)
+        } while left > 0 && !context.end.isReached && leadsAll
+    }
+
+    private var leadsAll: Bool {
+        positions.allSatisfy { context.services.broker.leadership(topic: $0.topic, partition: $0.partition) != nil }
+    }
+
+    private func hasArrived(bytes: Int, after fetched: FetchedPartitions, within milliseconds: Int64) async -> Bool {
         var wait: RecordWait?
-        let _: Result<Void, RequestError> = await context.services.pending.run(
-            .read, within: Int64(request.maxWaitMs), until: context.end
+        var timer: Scheduled<Void>?
+        let result: Result<Bool, RequestError> = await context.services.pending.run(
+            .read, within: milliseconds, until: context.end
         ) { done in
-            wait = fetched.wait(forBytes: bytes) { done(.success(())) }
+            wait = fetched.wait(forBytes: bytes) { done(.success(true)) }
+            guard milliseconds < Self.coarseWaitMillisecondsMin else { return }
+            let loop = MultiThreadedEventLoopGroup.currentEventLoop ?? MultiThreadedEventLoopGroup.singleton.next()
+            timer = loop.scheduleTask(in: .milliseconds(milliseconds)) { done(.success(false)) }
         }
         wait?.cancel()
+        timer?.cancel()
+        return result == .success(true)
     }
 
     private func batches(of part: FetchedPartitions.Part, leaderEpoch: Int32) -> Result<FetchedBatches, KafkaFailure> {
