@@ -21,6 +21,10 @@ enum KafkaLimits {
     static let fetchBytesMin: Int = 64 * 1024
     /// Topics that one Metadata request creates. The client asks again for the others.
     static let createdTopicsMax: Int = 16
+    /// How long Metadata waits for the first leader of a partition.
+    static let leaderWaitMax: Duration = .seconds(2)
+    /// The same for CreateTopics and CreatePartitions.
+    static let creationWaitMax: Duration = .seconds(15)
     /// The length of an error message.
     static let messageBytesMax: Int = 2048
     /// How long a connection may be silent. It is Kafka's default, which clients expect.

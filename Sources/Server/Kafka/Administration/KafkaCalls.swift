@@ -89,6 +89,16 @@ struct KafkaCalls: Sendable {
         }
     }
 
+    /// Waits until the partitions that the request has made have leaders. They exist either way, so the wait takes at
+    /// most half of the time that is left, and the client learns of its success.
+    func waitForLeaders(of names: [String]) async {
+        guard !names.isEmpty else { return }
+        let timeout = min(timeLeft / 2, KafkaLimits.creationWaitMax)
+        _ = await ClusterView.current(of: names, areNew: true, timeout: timeout, context)
+    }
+
+    private var timeLeft: Duration { .milliseconds(limitMilliseconds) - begun.duration(to: .now) }
+
     /// Answers each item, several at a time, and returns the answers in the order of the items.
     func each<Item: Sendable, Answer: Sendable>(
         _ items: [Item], _ answer: @escaping @Sendable (Item) async -> Answer

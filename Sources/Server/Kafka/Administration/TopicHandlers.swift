@@ -22,9 +22,10 @@ enum TopicHandlers {
         response.topics = await calls.each(request.topics.withoutRepeats(of: \.name)) {
             await create(topic: $0, isRepeated: repeated.contains(Array($0.name.utf8)), request.validateOnly, calls)
         }
-        guard context.version >= 5, response.topics.contains(where: { $0.errorCode == .none }) else { return response }
-        // The topics exist even if this node can't describe them; the answer then lacks their ids.
         let names: [String] = response.topics.filter { $0.errorCode == .none }.map(\.name)
+        if !request.validateOnly { await calls.waitForLeaders(of: names) }
+        guard context.version >= 5, !names.isEmpty else { return response }
+        // The topics exist even if this node can't describe them; the answer then lacks their ids.
         let made: [[UInt8]: TopicDescription] =
             request.validateOnly || context.version < 7 ? [:] : (try? await calls.topics(named: names).get()) ?? [:]
         let cluster: ClusterDescription = context.services.broker.describe()
@@ -149,6 +150,8 @@ enum TopicHandlers {
             return CreatePartitionsResponse.Topic(
                 name: topic.name, errorCode: result.errorCode, errorMessage: result.refusal?.message)
         }
+        let grown = response.topics.filter { $0.errorCode == .none }.map(\.name)
+        if !request.validateOnly { await calls.waitForLeaders(of: grown) }
         return response
     }
 

@@ -66,7 +66,7 @@ struct MetadataHandler {
         let missing: [String] = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
         if isCurrent, !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
-            (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])
+            (view, isCurrent) = await describe(ids.isEmpty ? allowed : [], areNew: true)
         }
         var topics: [MetadataResponse.Topic] = names.map { name in
             if refusals[name] == nil, isCurrent, let topic: TopicDescription = view.topic(named: name) {
@@ -104,13 +104,10 @@ struct MetadataHandler {
     }
 
     /// Returns a view that is no older than the call, or else the one that this node has.
-    private func describe(_ names: [String]) async -> (ClusterView, isCurrent: Bool) {
+    private func describe(_ names: [String], areNew: Bool = false) async -> (ClusterView, isCurrent: Bool) {
         let broker: any KafkaRecordService = context.services.broker
-        let result: Result<ClusterDescription, RequestError> = await context.services.pending.run(.read) {
-            broker.describe(topics: names, waitMilliseconds: BrokerLimits.readyWaitMilliseconds, completion: $0)
-        }
-        switch result {
-        case .success(let cluster): return (ClusterView(cluster, context), true)
+        switch await ClusterView.current(of: names, areNew: areNew, timeout: KafkaLimits.leaderWaitMax, context) {
+        case .success(let view): return (view, true)
         case .failure(let error):
             context.note(error)
             return (ClusterView(broker.describe(), context), false)
@@ -179,6 +176,8 @@ struct MetadataHandler {
         var entry: MetadataResponse.Topic = entry(named: topic.name, .none)
         entry.id = view.id(of: topic)
         entry.partitions = topic.partitions.map(view.entry)
+        // Some clients look only at the topic's code.
+        if topic.partitions.allSatisfy({ view.isStarting($0) }) { entry.errorCode = .leaderNotAvailable }
         if request.includeTopicAuthorizedOperations {
             entry.authorizedOperations = context.authorizedOperations(on: .topic(topic.name))
         }
