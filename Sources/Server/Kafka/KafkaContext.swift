@@ -81,6 +81,9 @@ final class KafkaContext: Sendable {
         return KafkaFailure(isPassing ? unavailable : denied, refusal.sentence)
     }
 
+    /// Whether the caller's permissions may be outdated.
+    var isInDoubt: Bool { state.withLock { $0.doubt != nil } }
+
     /// Brings the caller's permissions up to date after a wait. If that fails, later checks fail too.
     func confirm() async {
         let doubt: AccessRefusal? =

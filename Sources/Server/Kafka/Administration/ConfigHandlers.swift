@@ -51,7 +51,9 @@ enum ConfigHandlers {
     private static func configs(
         ofTopic name: String, among topics: Result<[[UInt8]: TopicDescription], KafkaFailure>, _ calls: KafkaCalls
     ) -> Result<[Config], KafkaFailure> {
-        if let refusal: KafkaFailure = calls.refusal(of: .describeTopics([name]), .topics) { return .failure(refusal) }
+        if let refusal: KafkaFailure = calls.refusal(of: .describeTopics([name]), .settings) {
+            return .failure(refusal)
+        }
         return topics.flatMap { topics in
             guard let topic: TopicDescription = topics[Array(name.utf8)] else {
                 return .failure(KafkaFailure(.unknownTopicOrPartition, "there is no topic \(name.excerpt)"))
@@ -137,7 +139,7 @@ enum ConfigHandlers {
     private static func alter(
         _ alterations: [Alteration], isDryRun: Bool, _ context: KafkaContext
     ) async -> AlterConfigsResponse {
-        let calls: KafkaCalls = KafkaCalls(context, .topics)
+        let calls: KafkaCalls = KafkaCalls(context, .settings)
         let repeated: Set<[UInt8]> = alterations.repeated(\.key)
         let wanted: [Alteration] = alterations.withoutRepeats(of: \.key)
         var response: AlterConfigsResponse = AlterConfigsResponse()

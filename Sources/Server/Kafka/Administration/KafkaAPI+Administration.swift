@@ -22,5 +22,9 @@ extension KafkaCalls.Codes {
     /// For the settings of brokers.
     static let brokers: KafkaCalls.Codes = KafkaCalls.Codes(
         denied: .clusterAuthorizationFailed, unavailable: .requestTimedOut, unknown: .requestTimedOut,
-        storage: .kafkaStorageError)
+        storage: .kafkaStorageError, retries: true)
+    /// For the settings of topics.
+    static let settings: KafkaCalls.Codes = KafkaCalls.Codes(
+        denied: .topicAuthorizationFailed, unavailable: .requestTimedOut, unknown: .requestTimedOut,
+        storage: .kafkaStorageError, retries: true)
 }

@@ -18,12 +18,15 @@ struct KafkaCalls: Sendable {
         /// It may have been done.
         let unknown: KafkaErrorCode
         let storage: KafkaErrorCode
+        /// Whether the node repeats a call that did nothing, because clients repeat the API after no code.
+        var retries: Bool = false
     }
 
     /// The most calls of one request that are under way together.
     static let concurrentMax: Int = 32
     /// How long a request may begin calls if its client has gone. A last commit is often followed by a close.
     static let abandonedTimeMax: Duration = .seconds(1)
+    private static let retryPause: Duration = .milliseconds(100)
 
     let context: KafkaContext
     private let codes: Codes
@@ -52,6 +55,7 @@ struct KafkaCalls: Sendable {
         _ operation: ServiceOperation, unless problem: KafkaFailure? = nil, detail: String? = "",
         _ start: (@escaping Completion<Value>) -> Void
     ) async -> Result<Value, KafkaFailure> {
+        while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
         if let refusal: KafkaFailure = refusal(of: operation) { return .failure(refusal) }
         if let problem {
             context.note(.invalid(.invalidSetting, problem.message))
@@ -72,6 +76,7 @@ struct KafkaCalls: Sendable {
     func read<Value: Sendable>(
         _ operation: ServiceOperation, until end: StreamEnd? = nil, _ start: (@escaping Completion<Value>) -> Void
     ) async -> Result<Value, KafkaFailure> {
+        while context.isInDoubt, await pauseBeforeRetry() { await context.confirm() }
         if let refusal: KafkaFailure = refusal(of: operation) { return .failure(refusal) }
         let result: Result<Value, RequestError> = await run(.read, until: end, start)
         await context.confirm()
@@ -115,7 +120,29 @@ struct KafkaCalls: Sendable {
         }
     }
 
+    /// Returns false at once if the request makes no more attempts.
+    private func pauseBeforeRetry() async -> Bool {
+        guard codes.retries, timeLeft > Self.retryPause, !context.end.isReached else { return false }
+        try? await Task.sleep(for: Self.retryPause)
+        return true
+    }
+
     private func run<Value: Sendable>(
+        _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
+    ) async -> Result<Value, RequestError> {
+        while true {
+            let result = await attempt(kind, until: end, start)
+            guard case .failure(let error) = result else { return result }
+            switch error {
+            case .notLeader, .unavailable: if await pauseBeforeRetry() { continue }
+            case .unknown, .storage, .invalid: break
+            }
+            context.note(error)
+            return result
+        }
+    }
+
+    private func attempt<Value: Sendable>(
         _ kind: PendingRequests.Kind, until end: StreamEnd?, _ start: (@escaping Completion<Value>) -> Void
     ) async -> Result<Value, RequestError> {
         let spent: Duration = begun.duration(to: ContinuousClock.now)
@@ -129,7 +156,6 @@ struct KafkaCalls: Sendable {
         } else {
             result = await pending.run(kind, within: left, start: start)
         }
-        if case .failure(let error) = result { context.note(error) }
         return result
     }
 
