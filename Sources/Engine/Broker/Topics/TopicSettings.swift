@@ -166,8 +166,10 @@ public struct TopicSettings: Hashable, Sendable {
                 value = TopicSettings.unlimited
                 return
             }
-            guard let number = UInt64(text), key.range.contains(number) else {
-                let rest = key.mayBeUnlimited ? "up, or -1 for no bound" : "to \(key.range.upperBound)"
+            // Kafka's clients also write "no limit" as the largest number that they have.
+            let ceiling = key.mayBeUnlimited ? TopicSettings.unlimited : .max
+            guard let number = UInt64(text).map({ min($0, ceiling) }), key.range.contains(number) else {
+                let rest = key.mayBeUnlimited ? "to \(Int64.max), or -1 for no bound" : "to \(key.range.upperBound)"
                 throw .invalid(
                     .invalidSetting,
                     "\(name) can't be \"\(text.excerpt)\"; give a number from \(key.range.lowerBound) \(rest)")
