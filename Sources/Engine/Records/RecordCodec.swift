@@ -1,6 +1,6 @@
-// Decompresses a batch's records in 64 KiB chunks, so that validation needs bounded memory. A zstd window is at most 8
-// MiB. Snappy decodes one whole block at a time, up to the limit for the total size. A length that the compressed bytes
-// declare must never be trusted.
+// Decompresses a batch's records in 64 KiB chunks, so that validation needs bounded memory. Zstd fills its window only
+// as far as its output goes, and snappy decodes one whole block at a time, both up to the limit for the total size. A
+// length that the compressed bytes declare must never be trusted.
 import CLz4
 import CZlib
 import CZstd
@@ -23,8 +23,8 @@ public enum RecordCodec: Int, Sendable, CaseIterable {
 public enum RecordLimits {
     /// The maximum size of one batch's records after decompression: 32 MiB.
     public static let decompressedBytesMax = 32 * 1024 * 1024
-    /// The base-2 logarithm of the largest zstd window that is taken: 8 MiB, which is what level 19 uses.
-    public static let zstdWindowLogMax = 23
+    /// The base-2 logarithm of the largest zstd window that is taken: 128 MiB, which is what level 22 uses.
+    public static let zstdWindowLogMax = 27
     /// The smallest encoding of a record: seven fields of one byte each.
     public static let recordBytesMin = 7
     /// The most records of a new batch. Only a compressed batch has room for more.
@@ -194,7 +194,7 @@ private final class Zstd: Decompressor {
         var target = ZSTD_outBuffer(dst: output.baseAddress, size: output.count, pos: 0)
         let hint = ZSTD_decompressStream(context, &target, &source)
         guard ZSTD_isError(hint) == 0 else {
-            throw RecordChunks.damaged("zstd finds them damaged, or made with a window of more than 8 MiB")
+            throw RecordChunks.damaged("zstd finds them damaged, or made with a window of more than 128 MiB")
         }
         return Step(read: source.pos, written: target.pos, isDone: hint == 0 && source.pos == input.count)
     }
