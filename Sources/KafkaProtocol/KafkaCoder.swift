@@ -93,6 +93,15 @@ package struct KafkaCoder {
         buffer.moveReaderIndex(forwardBy: count)
     }
 
+    /// Free text, which names nothing. As in Kafka, bytes that are not UTF-8 are read as U+FFFD.
+    package mutating func text(_ value: inout String?, from first: Int16 = 0) {
+        guard mode == .read, has(first, .max) else { return field(&value, from: first) }
+        guard let count = readLength(isShort: true) else { return value = nil }
+        guard count <= Self.stringBytesMax else { return fail(.invalidLength) }
+        value = buffer.readString(length: count)
+        if value?.utf8.count ?? 0 > Self.stringBytesMax { fail(.invalidLength) }
+    }
+
     /// Bytes or record batches. Null is read as empty.
     package mutating func field(_ value: inout [UInt8], from first: Int16 = 0, through last: Int16 = .max) {
         var optional: [UInt8]? = value

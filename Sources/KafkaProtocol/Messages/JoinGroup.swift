@@ -42,7 +42,7 @@ package struct JoinGroupRequest: KafkaRequest {
         coder.field(&instanceID, from: 5)
         coder.field(&protocolType)
         coder.field(&protocols)
-        coder.field(&reason, from: 8)
+        coder.text(&reason, from: 8)
     }
 }
 

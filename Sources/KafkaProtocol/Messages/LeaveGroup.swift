@@ -16,7 +16,7 @@ package struct LeaveGroupRequest: KafkaRequest {
         package mutating func code(_ coder: inout KafkaCoder) {
             coder.field(&memberID)
             coder.field(&instanceID)
-            coder.field(&reason, from: 5)
+            coder.text(&reason, from: 5)
         }
     }
 

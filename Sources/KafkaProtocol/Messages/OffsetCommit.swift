@@ -20,7 +20,7 @@ package struct OffsetCommitRequest: KafkaRequest {
             coder.field(&offset)
             coder.field(&leaderEpoch, from: 6)
             coder.field(&commitTimestamp, from: 1, through: 1)
-            coder.field(&metadata)
+            coder.text(&metadata)
         }
     }
 
