@@ -242,6 +242,9 @@ public struct ClassicSync: Hashable, Sendable {
     public var generation: Int32
     /// From the group's leader: what each member gets. Empty from everybody else.
     public var assignments: [ClassicAssignment]
+    /// The protocol that the member expects, if it says so. The leader checks both; they are not in the log.
+    package var protocolType: String?
+    package var protocolName: String?
 
     /// Creates a sync request.
     public init(

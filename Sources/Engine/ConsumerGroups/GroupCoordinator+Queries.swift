@@ -227,6 +227,16 @@ extension GroupCoordinator {
         return group.classic.members[name.member]?.sessionTimeoutMs
     }
 
+    /// Throws if a member of the current generation expects another protocol than its group has (KIP-559).
+    package func checkProtocol(of sync: ClassicSync) throws(GroupError) {
+        guard let classic = groups[sync.group]?.classic, classic.generation == sync.generation,
+            classic.members[sync.memberID] != nil, classic.phase != .preparing
+        else { return }
+        guard sync.protocolType ?? classic.protocolType == classic.protocolType,
+            sync.protocolName ?? classic.protocolName == classic.protocolName
+        else { throw .inconsistentProtocol(group: sync.group, reason: "its generation has another protocol") }
+    }
+
     /// The committed offsets of a group by partition; empty when there is no such group.
     public func committedOffsets(of group: String) -> [CommittedOffset] {
         self.group(spelled: group)?.offsets.sorted.filter { !$0.value.isCleared } ?? []

@@ -82,6 +82,9 @@ extension ReplicatedGroups: ClassicGroupService {
         let name = GroupMemberName(group: sync.group, member: sync.memberID)
         lead(sync.group, completion) { groups, leadership -> Result<GroupCommand, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }
+            if let refusal = RequestError.refusal({ () throws(GroupError) in try groups.checkProtocol(of: sync) }) {
+                return .failure(refusal)
+            }
             leadership.noteClassicContact(name, generation: sync.generation, in: groups)
             return .success(.classicSync(sync))
         } then: { [self] command, coordinator, _ in

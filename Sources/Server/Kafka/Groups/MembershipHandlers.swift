@@ -88,11 +88,12 @@ enum MembershipHandlers {
     // MARK: SyncGroup, Heartbeat and LeaveGroup
 
     static func sync(_ request: SyncGroupRequest, _ context: KafkaContext) async -> SyncGroupResponse {
-        let sync: ClassicSync = ClassicSync(
+        var sync: ClassicSync = ClassicSync(
             group: request.groupID, memberID: request.memberID, instanceID: request.instanceID.unlessEmpty,
             generation: request.generationID,
             assignments: request.assignments.map { ClassicAssignment(memberID: $0.memberID, assignment: $0.assignment) }
         )
+        (sync.protocolType, sync.protocolName) = (request.protocolType.unlessEmpty, request.protocolName.unlessEmpty)
         let calls: KafkaCalls = KafkaCalls(context, .groups, timeoutMs: .max)
         let operation: ServiceOperation = .heartbeat(group: sync.group, topics: [])
         let result: Result<[UInt8], KafkaFailure> = await calls.read(operation, until: context.end) {

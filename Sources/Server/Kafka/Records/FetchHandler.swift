@@ -23,7 +23,7 @@ struct FetchHandler {
     private var leaderEpochs: [Int32] = []
 
     static func answer(_ request: FetchRequest, _ context: KafkaContext) async -> FetchResponse {
-        guard request.sessionID == 0 || request.sessionEpoch <= 0 else {
+        guard request.sessionEpoch <= 0 else {
             // The client goes on with full requests.
             var response: FetchResponse = FetchResponse()
             response.errorCode = .fetchSessionIDNotFound
@@ -39,10 +39,12 @@ struct FetchHandler {
         self.context = context
         // Only a request that repeats or invents partitions has more, and each would cost a read.
         let isTooLong: Bool = request.topics.reduce(0) { $0 + $1.partitions.count } > Self.partitionsMax
-        if isTooLong { context.note(RequestOutcome.rejected) }
-        refusals = request.topics.map {
-            isTooLong ? KafkaFailure(.invalidRequest, "too many partitions") : Self.refusal(of: $0.name, context)
-        }
+        let problem =
+            isTooLong
+            ? KafkaFailure(.invalidRequest, "too many partitions")
+            : KafkaFailure(isolationLevel: request.isolationLevel)
+        if problem != nil { context.note(RequestOutcome.rejected) }
+        refusals = request.topics.map { problem ?? Self.refusal(of: $0.name, context) }
         for (topic, refusal) in zip(request.topics, refusals) where refusal == nil {
             for partition in topic.partitions {
                 // A negative number becomes one that no topic and no log reaches.

@@ -40,6 +40,12 @@ extension KafkaFailure {
             "this node leads in epoch \(term), not in \(leaderEpoch); ask for metadata again")
     }
 
+    /// Nil for `read_uncommitted` and `read_committed`.
+    init?(isolationLevel: Int8) {
+        guard isolationLevel != 0, isolationLevel != 1 else { return nil }
+        self.init(.invalidRequest, "there is no isolation level \(isolationLevel); use 0 or 1")
+    }
+
     private static func code(of kind: RequestError.Invalid) -> KafkaErrorCode {
         switch kind {
         case .unknownTopic: .unknownTopicOrPartition

@@ -36,7 +36,10 @@ enum OffsetHandlers {
         }
         var results: ArraySlice<Result<Position?, KafkaFailure>> = await ask(
             questions, atOnce: searches ? 1 : concurrentMax, context
-        ) { try await position(for: $0, context) }
+        ) { question in
+            if let failure = KafkaFailure(isolationLevel: request.isolationLevel) { throw failure }
+            return try await position(for: question, context)
+        }
         var response: ListOffsetsResponse = ListOffsetsResponse()
         for asked in request.topics {
             var topic: ListOffsetsResponse.Topic = ListOffsetsResponse.Topic()

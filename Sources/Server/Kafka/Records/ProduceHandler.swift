@@ -55,6 +55,10 @@ enum ProduceHandler {
         guard (-1...1).contains(request.acks) else {
             return KafkaFailure(.invalidRequiredAcks, "acks \(request.acks) is not known; use 0, 1 or all")
         }
+        guard request.transactionalID.unlessEmpty == nil else {
+            return KafkaFailure(
+                .transactionalIDAuthorizationFailed, "Strata has no transactions; unset transactional.id")
+        }
         // No topic has such a name, and the connection's queue must not keep it.
         guard topic.utf8.count <= BrokerLimits.topicNameBytesMax else {
             return KafkaFailure(
