@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import re
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from secured_cluster import PASSWORD, WAIT_SECONDS, Failure, wait
 from security_checks.part import Part
@@ -63,17 +63,17 @@ def by_key(pairs: Iterable[Pair]) -> dict[str, list[str | None]]:
 def faults(part: Part) -> None:
     with part.cluster(3, tls="off") as cluster:
         stage = Stage(cluster)
-        run(part, stage, stage.settings)
+        run(part, stage, stage.settings, kill_and_restart)
 
 
 def faults_secured(part: Part) -> None:
     with part.cluster(3) as cluster:
         cluster.add_user("ada", ["read:topic:*", "write:topic:*", "read:group:*"], password=PASSWORD)
         stage = Stage(cluster)
-        run(part, stage, stage.settings.but(user="ada", password=PASSWORD))
+        run(part, stage, stage.settings.but(user="ada", password=PASSWORD), kill_and_restart)
 
 
-def run(part: Part, stage: Stage, settings: Settings) -> None:
+def run(part: Part, stage: Stage, settings: Settings, disturb: Callable[[Part, Stage, list[Flow]], None]) -> None:
     stop, settings = threading.Event(), settings.but(outlasts_outages=True)
     flows = [Flow(client, settings.but(is_idempotent=True, codec=codec, assignor=list(client.assignors)[-1]),
                   f"once-{client}", stop) for client, codec in zip(CLIENTS, CODECS, strict=True)]
@@ -94,29 +94,30 @@ def run(part: Part, stage: Stage, settings: Settings) -> None:
     part.notes.append(f"{sum(len(flow.sent) for flow in flows)} records")
 
 
-def disturb(part: Part, stage: Stage, flows: list[Flow]) -> None:
-    def go_on(when: str) -> None:
-        for flow, count in [(flow, len(flow.sent)) for flow in flows]:
-            try:
-                flow.reader.until(f"new records {when}", lambda flow=flow, count=count: flow.has_passed(count))
-            except Failure as failure:
-                # Tells a producer that stands still from a consumer that does.
-                stored, read = (dict(collections.Counter(each.partition for each in records))
-                                for records in (stage.stored(flow.topic), list(flow.reader.records)))
-                raise Failure(f"{failure}; {len(flow.sent)} sent, by partition {stored} stored, {read} read") from None
+def go_on(stage: Stage, flows: list[Flow], when: str) -> None:
+    for flow, count in [(flow, len(flow.sent)) for flow in flows]:
+        try:
+            flow.reader.until(f"new records {when}", lambda flow=flow, count=count: flow.has_passed(count))
+        except Failure as failure:
+            # Tells a producer that stands still from a consumer that does.
+            stored, read = (dict(collections.Counter(each.partition for each in records))
+                            for records in (stage.stored(flow.topic), list(flow.reader.records)))
+            raise Failure(f"{failure}; {len(flow.sent)} sent, by partition {stored} stored, {read} read") from None
 
-    go_on("at the start")
+
+def kill_and_restart(part: Part, stage: Stage, flows: list[Flow]) -> None:
+    go_on(stage, flows, "at the start")
     described = wait("a leader",
                      lambda: re.search(r"leader (\S+:\d+)", stage.command("topics", "describe", flows[0].topic)))
     leader = next(node for node in stage.cluster.nodes if node.address("grpc") == described[1])
     leader.kill()
-    go_on(f"without the leader {leader.name}")
+    go_on(stage, flows, f"without the leader {leader.name}")
     if part.is_full:
         leader.start()
         leader.wait_until_ready()
         for node in stage.cluster.nodes:
             node.restart()
-            go_on(f"after the restart of {node.name}")
+            go_on(stage, flows, f"after the restart of {node.name}")
 
 
 def judge(part: Part, stage: Stage, flow: Flow) -> None:
