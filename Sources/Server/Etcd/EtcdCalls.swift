@@ -172,13 +172,14 @@ extension EtcdCalls {
             return call.enter(.watching(watches))
         }
         let outlet: LeaseRenewals.Outlet = LeaseRenewals.Outlet(
-            transport: transport,
+            transport: transport, leaderless: service.watches.part(on: loop).leaderless,
             header: { [self] revision in
                 if MonotonicClock.now() > nodeAsked + Self.stateNanoseconds { askNode() }
                 return node.header(revision: max(revision, 1))
             }, finish: { [self] failure in finish(call, failure) })
         let renewals: LeaseRenewals = LeaseRenewals(
-            id, caller: call.caller, requests: requests, metrics: service.operations.lease, outlet: outlet)
+            id, requiresLeader: call.headers.requiresLeader, caller: call.caller, requests: requests,
+            metrics: service.operations.lease, outlet: outlet)
         call.enter(.renewing(renewals))
     }
 

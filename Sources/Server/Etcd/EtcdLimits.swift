@@ -29,6 +29,8 @@ enum EtcdLimits {
     static let leaseSecondsMin: Int64 = 2
     /// The renewals of one stream that have no answer yet. Further ones wait in the stream's window.
     static let openRenewalsMax: Int = 256
+    /// How long a stream of renewals outlasts the leader. At a member that is cut off, its leases run down meanwhile.
+    static let leaderlessRenewalSecondsMax: Int = 1
     /// How long a call waits for a leader, or for history to be turned on; etcd's time-out of requests.
     static let holdNanoseconds: UInt64 = 7_000_000_000
     /// The pause before a call that waits is tried again.

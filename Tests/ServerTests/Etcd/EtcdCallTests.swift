@@ -237,6 +237,18 @@ import Testing
         #expect(etcd.transport.resumed == [resumed] && etcd.calls.wantsMessage(on: resumed))
     }
 
+    @Test func aStreamOfRenewalsOutlastsAnElectionButNotASecondWithoutALeader() throws {
+        let etcd = try SteppedEtcd()
+        let (strict, idle) = (etcd.begin(.leaseKeepAlive, ["hasleader": "true"]), etcd.begin(.leaseKeepAlive))
+        for leader: UInt64 in [0, 1, 0] {
+            etcd.source.change { $0.leader = leader }
+            etcd.run(milliseconds: 750)
+        }
+        #expect(!etcd.hasEnded(strict))
+        etcd.run(milliseconds: 250)
+        #expect(etcd.transport.ends[strict]??.message == EtcdError.noLeader.message && !etcd.hasEnded(idle))
+    }
+
     @Test func aStoppingNodeHoldsNothing() throws {
         let etcd = try SteppedEtcd()
         etcd.outage.error.withLock { $0 = .unavailable("the node is shutting down") }

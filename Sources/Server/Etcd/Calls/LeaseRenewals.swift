@@ -4,12 +4,14 @@ import FrontEndKit
 import GRPCCore
 import KeyValue
 import NIOCore
+import StrataProtocol
 
 /// The open renewals of one stream, on its connection's event loop.
 final class LeaseRenewals: KeyClient {
     /// What the stream needs of its connection.
     struct Outlet {
         let transport: any EtcdTransport
+        let leaderless: LeaderlessClock
         let header: (_ revision: UInt64) -> EtcdResponseHeader
         /// Ends the call; nil means success.
         let finish: (RPCError?) -> Void
@@ -29,13 +31,23 @@ final class LeaseRenewals: KeyClient {
     private var lacksRoom: Bool = false
     private var isInputOver: Bool = false
 
-    init(_ call: EtcdCallID, caller: Caller, requests: KeyRequests, metrics: OperationMetrics, outlet: Outlet) {
+    /// - Parameter requiresLeader: the stream ends without a leader even if no renewal waits.
+    init(
+        _ call: EtcdCallID, requiresLeader: Bool, caller: Caller, requests: KeyRequests, metrics: OperationMetrics,
+        outlet: Outlet
+    ) {
         self.call = call
         self.caller = caller
         self.requests = requests
         self.metrics = metrics
         self.outlet = outlet
         transport = outlet.transport
+        outlet.leaderless.add(self, seconds: EtcdLimits.leaderlessRenewalSecondsMax) { [self] in
+            guard let outlet = self.outlet, requiresLeader || !open.isEmpty else { return }
+            // A renewal that waits may still be applied.
+            outlet.finish(EtcdError.noLeader.coded(.errorRequestTimedOut))
+            sendAnswers()
+        }
     }
 
     var wantsMessage: Bool { !lacksRoom && open.count < EtcdLimits.openRenewalsMax }
@@ -57,7 +69,7 @@ final class LeaseRenewals: KeyClient {
     /// The transport may have room again.
     func resume() { sendInOrder() }
 
-    func close() { outlet = nil }
+    func close() { outlet.take()?.leaderless.remove(self) }
 
     func room(for tag: UInt64) -> AnswerRoom { outlet == nil ? .gone : .free }
 

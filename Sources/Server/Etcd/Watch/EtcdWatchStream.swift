@@ -24,7 +24,6 @@ final class EtcdWatchStream {
         code: .unavailable, message: "the stream's credentials are no longer valid; sign in again and resume")
 
     private let caller: Caller
-    private let requiresLeader: Bool
     private let acceptsNoHistory: Bool
     private let shared: WatchLoop
     private let outbox: WatchOutbox
@@ -49,7 +48,6 @@ final class EtcdWatchStream {
     private var recallCount: Int = 0
 
     private var seconds: Int = 0
-    private var leaderlessSeconds: Int = 0
 
     init(
         _ call: EtcdCallID, headers: EtcdHeaders, caller: Caller, transport: any EtcdTransport, in shared: WatchLoop,
@@ -58,10 +56,11 @@ final class EtcdWatchStream {
         self.caller = caller
         self.shared = shared
         self.onEnd = onEnd
-        requiresLeader = headers.requiresLeader
         acceptsNoHistory = headers.acceptsNoHistory
         outbox = WatchOutbox(call, transport: transport, in: shared)
         shared.add(self)
+        guard headers.requiresLeader else { return }
+        shared.leaderless.add(self, seconds: EtcdWatchLimits.leaderlessSecondsMax) { self.end(EtcdError.noLeader) }
     }
 
     private var isOpen: Bool { onEnd != nil }
@@ -102,6 +101,7 @@ final class EtcdWatchStream {
     func close() {
         guard onEnd.take() != nil else { return }
         shared.remove(self)
+        shared.leaderless.remove(self)
         outbox.close()
         for watch in watches.values { watch.close() }
         (watches, toPull, stopped) = ([:], [], [])
@@ -159,8 +159,6 @@ final class EtcdWatchStream {
     /// Call it once a second.
     func tick() {
         guard isOpen else { return }
-        leaderlessSeconds = requiresLeader && !shared.node.hasLeader ? leaderlessSeconds + 1 : 0
-        if leaderlessSeconds >= EtcdWatchLimits.leaderlessSecondsMax { return end(EtcdError.noLeader) }
         outbox.tick()
         if outbox.stalledSeconds > EtcdWatchLimits.stallSecondsMax { return end(EtcdError.timedOut) }
         seconds += 1

@@ -15,6 +15,8 @@ final class WatchLoop {
     }
 
     let keys: KeyRequests
+    /// The streams of lease renewals use it too.
+    let leaderless: LeaderlessClock
     /// The encoded events that wait for room. Those that several watches share count once.
     private(set) var heldBytes: Int = 0
 
@@ -36,6 +38,7 @@ final class WatchLoop {
         self.keys = keys
         self.heldBytesMax = heldBytesMax
         findNode = node
+        leaderless = LeaderlessClock(on: loop) { node().hasLeader }
     }
 
     /// The node as it was earlier in this pass.
