@@ -41,8 +41,8 @@ struct GRPCRules: Sendable {
         addAdministration()
         addGroups()
         typealias Health = Grpc_Health_V1_Health.Method
-        rules[Health.Check.descriptor] = GRPCRule(Health.Check.Input.self) { _ in .describeService }
-        rules[Health.Watch.descriptor] = GRPCRule(Health.Watch.Input.self, .download) { _ in .describeService }
+        rules[Health.Check.descriptor] = GRPCRule(Health.Check.Input.self) { _ in .checkHealth }
+        rules[Health.Watch.descriptor] = GRPCRule(Health.Watch.Input.self, .download) { _ in .checkHealth }
         for method in ReflectionGRPCService.methods {
             rules[method] = GRPCRule(Grpc_Reflection_V1_ServerReflectionRequest.self, .upload) { _ in .describeService }
         }

@@ -27,6 +27,9 @@ extension Authenticator {
         switch access {
         case .page, .anybody, .authenticated: try caller.requireAuthenticated()
         case .someOf(let action, let kind): try caller.require(action, some: kind)
+        case .leaseHolder:
+            try caller.require(.write, some: .key)
+            return caller
         case .administrator: try caller.requireAdministrator()
         case .permission(let action, let resource):
             try caller.require(action, resource)

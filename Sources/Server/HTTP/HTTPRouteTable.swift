@@ -17,6 +17,8 @@ package enum HTTPAccess: Sendable {
     case authenticated
     /// A caller who may do this with some resource of a kind. The handler checks the one that the request names.
     case someOf(Action, Permission.Kind)
+    /// A caller who may write some key. No rate refuses the request, because its lease would end.
+    case leaseHolder
     case permission(Action, Resource)
     case administrator
 }

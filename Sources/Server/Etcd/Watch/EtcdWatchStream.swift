@@ -27,6 +27,7 @@ final class EtcdWatchStream {
     private let acceptsNoHistory: Bool
     private let shared: WatchLoop
     private let outbox: WatchOutbox
+    private let admission: WatchAdmission
     /// Nil once the stream is over.
     private var onEnd: (() -> Void)?
     private var isAttended: Bool = false
@@ -58,6 +59,7 @@ final class EtcdWatchStream {
         self.onEnd = onEnd
         acceptsNoHistory = headers.acceptsNoHistory
         outbox = WatchOutbox(call, transport: transport, in: shared)
+        admission = WatchAdmission(for: caller, on: shared.loop)
         shared.add(self)
         guard headers.requiresLeader else { return }
         shared.leaderless.add(self, seconds: EtcdWatchLimits.leaderlessSecondsMax) { self.end(EtcdError.noLeader) }
@@ -103,6 +105,7 @@ final class EtcdWatchStream {
         shared.remove(self)
         shared.leaderless.remove(self)
         outbox.close()
+        admission.close()
         for watch in watches.values { watch.close() }
         (watches, toPull, stopped) = ([:], [], [])
         requests.removeAll()
@@ -169,14 +172,11 @@ final class EtcdWatchStream {
     // MARK: Requests
 
     private func begin(_ creation: WatchCreation, bytes: Int) -> Request {
-        do throws(AccessRefusal) {
-            try caller.admit(bytes: bytes)
-        } catch {
-            return .refuse(reason: WatchResponse.reason(EtcdError.status(of: error)))
-        }
         if let problem: String = creation.problem { return .refuse(reason: problem) }
         let opening: WatchOpening = WatchOpening(creation)
-        opening.begin(for: caller, in: shared) { [weak self] in self?.attend() }
+        admission.enqueue(bytes: bytes) { [weak self, caller, shared] in
+            opening.begin(for: caller, in: shared) { self?.attend() }
+        }
         return .create(opening)
     }
 

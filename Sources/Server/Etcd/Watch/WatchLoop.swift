@@ -14,13 +14,13 @@ final class WatchLoop {
         let last: UInt64
     }
 
+    let loop: any EventLoop
     let keys: KeyRequests
     /// The streams of lease renewals use it too.
     let leaderless: LeaderlessClock
     /// The encoded events that wait for room. Those that several watches share count once.
     private(set) var heldBytes: Int = 0
 
-    private let loop: any EventLoop
     private let heldBytesMax: Int
     private let findNode: @Sendable () -> WatchedNode
     private var streams: [ObjectIdentifier: EtcdWatchStream] = [:]

@@ -147,7 +147,7 @@ package final class Caller: Sendable {
 
     /// Counts a request, or throws because a rate is reached.
     /// - Parameter isUrgent: only the limits of the client and of the user apply.
-    package func admit(bytes: Int = 0, isUrgent: Bool = false) throws(AccessRefusal) {
+    package func admit(bytes: Int? = 0, isUrgent: Bool = false) throws(AccessRefusal) {
         let limits = authenticator.limits
         guard limits.hasRates,
             let refusal = limits.admit(requests: 1, bytes: bytes, host: origin.host, user: user, isUrgent: isUrgent)

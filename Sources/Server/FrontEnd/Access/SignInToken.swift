@@ -65,7 +65,8 @@ extension Authenticator {
         let result: Result<Caller, AccessRefusal> = await attempt(.password(user: user, password), from: origin)
         do throws(AccessRefusal) {
             let caller: Caller = try result.get()
-            try caller.admit()
+            // etcd's clients sign in for each new stream, and give up their watches if that is refused.
+            _ = caller.admitIfRoom(bytes: nil, isUrgent: false)
             guard case .user(_, _, .password(let hash)) = caller.identity,
                 let token = SignInToken(user: user, password: password, hash: hash, atSeconds: clock.seconds())
             else { return .failure(.wrongCredentials) }

@@ -232,7 +232,11 @@ package final class KeyRequests {
         if caller.isChecked {
             do throws(AccessRefusal) {
                 permitted = try caller.permitted(wanted)
-                try admitted.request.countAgainstRates(bytes: wanted.byteCount)
+                switch wanted {
+                // A rate must not cost a client its leases.
+                case .renewLease: caller.count(bytes: admitted.request.receivedBytes)
+                default: try admitted.request.countAgainstRates(bytes: wanted.byteCount)
+                }
             } catch {
                 open.answer(admitted, with: .refused(error))
                 return nil

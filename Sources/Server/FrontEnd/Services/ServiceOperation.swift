@@ -27,8 +27,9 @@ package enum ServiceOperation: Sendable {
     case describeGroup(String)
     case listGroups, deleteGroup(String)
     case placeReplicas, checkPlacement, balanceReplicas, describeNode, copyGroup
-    /// The node's health, or the description of its API.
+    /// The description of the node's API.
     case describeService
+    case checkHealth
 
     /// What an operation does, which decides when the node must be sure that its users are up to date.
     enum Effect {
@@ -43,7 +44,7 @@ package enum ServiceOperation: Sendable {
     var effect: Effect {
         switch self {
         case .describeGroup, .listGroups, .previewRecords: .reads
-        case .describeTopics, .describeNode, .describeService: .showsOwnView
+        case .describeTopics, .describeNode, .describeService, .checkHealth: .showsOwnView
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .heartbeat, .leaveGroup, .commitOffsets, .commitMany, .resetOffsets, .deleteGroup, .placeReplicas,
             .checkPlacement, .balanceReplicas, .copyGroup:
@@ -59,8 +60,28 @@ package enum ServiceOperation: Sendable {
             true
         case .describeTopics, .createTopic, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets,
             .commitMany, .resetOffsets, .describeGroup, .listGroups, .deleteGroup, .copyGroup, .describeService,
-            .previewRecords:
+            .previewRecords, .checkHealth:
             false
+        }
+    }
+
+    /// The rates that can refuse an operation.
+    enum Rates {
+        case all
+        /// A consumer needs the operation while its streams use up the rate of bytes.
+        case requests
+        /// A refusal would cost a group its member or its progress, or make a probe take the node for dead.
+        case exempt
+    }
+
+    var rates: Rates {
+        switch self {
+        case .heartbeat, .leaveGroup, .checkHealth: .exempt
+        case .describeTopics, .commitOffsets, .commitMany, .describeGroup: .requests
+        case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
+            .previewRecords, .resetOffsets, .listGroups, .deleteGroup, .placeReplicas, .checkPlacement,
+            .balanceReplicas, .describeNode, .copyGroup, .describeService:
+            .all
         }
     }
 
@@ -78,7 +99,8 @@ package enum ServiceOperation: Sendable {
         case .balanceReplicas: ("replicas.balance", .cluster)
         case .copyGroup: ("backup.begin", .cluster)
         case .describeTopics, .initProducer, .produce, .consume, .heartbeat, .leaveGroup, .commitOffsets, .commitMany,
-            .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords:
+            .describeGroup, .listGroups, .checkPlacement, .describeNode, .describeService, .previewRecords,
+            .checkHealth:
             nil
         }
     }
@@ -115,7 +137,7 @@ extension Caller {
         case .resetOffsets(let offsets): try require(.manage, offsets, topicName)
         case .describeGroup(let group): try requireAnyAction(on: .group(group))
         case .deleteGroup(let group): try require(.manage, .group(group))
-        case .listGroups, .describeService: try requireAuthenticated()
+        case .listGroups, .describeService, .checkHealth: try requireAuthenticated()
         case .placeReplicas, .checkPlacement, .balanceReplicas: try require(.manage, .cluster)
         case .describeNode:
             // Members ask each other for `/cluster`.

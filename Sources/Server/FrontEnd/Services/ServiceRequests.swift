@@ -15,7 +15,12 @@ package struct ServiceRequests: Sendable {
     /// Throws unless the operation may begin, and counts it against the rates.
     package func admit(_ operation: ServiceOperation, from caller: Caller, bytes: Int) async throws {
         try await check(operation, caller)
-        try caller.admit(bytes: bytes, isUrgent: operation.isUrgent)
+        switch operation.rates {
+        case .all: return try caller.admit(bytes: bytes, isUrgent: operation.isUrgent)
+        case .requests: try caller.admit(bytes: nil, isUrgent: operation.isUrgent)
+        case .exempt: break
+        }
+        caller.count(bytes: bytes)
     }
 
     /// Throws unless the operation may begin. For a front end that has counted the request itself.
@@ -55,7 +60,7 @@ package struct ServiceRequests: Sendable {
     ) async throws {
         let authenticator: Authenticator = caller.authenticator
         let deadline: UInt64 = authenticator.clock.now() + RateTable.debtNanosecondsMax
-        while authenticator.limits.countsBytes,
+        while authenticator.limits.countsBytes, operation.rates == .all,
             let refusal: AccessRefusal = authenticator.limits.admit(
                 requests: 0, bytes: bytes, host: caller.origin.host, user: caller.user)
         {

@@ -46,7 +46,7 @@ struct KeyspaceRoutes: Sendable {
         table.add(
             "/v1/leases/{id}", operations.lease,
             [([.get, .head], .authenticated, describeLease), ([.delete], writer, revokeLease)])
-        table.add("/v1/leases/{id}/renew", operations.lease, [([.post], writer, renewLease)])
+        table.add("/v1/leases/{id}/renew", operations.lease, [([.post], .leaseHolder, renewLease)])
     }
 
     private func operation(of request: Request) -> OperationMetrics {
