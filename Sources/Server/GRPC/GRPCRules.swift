@@ -36,6 +36,10 @@ struct GRPCRule: Sendable {
 struct GRPCRules: Sendable {
     private var rules: [MethodDescriptor: GRPCRule] = [:]
 
+    /// The paths of the methods that send or receive many messages.
+    static let streamingPaths: Set<String> = Set(
+        GRPCRules().rules.filter { $0.value.shape != .unary }.map { "/" + $0.key.fullyQualifiedMethod })
+
     init() {
         addBroker()
         addAdministration()

@@ -214,6 +214,21 @@ private final class LargeValues: PlainKeysOnly {
         try wire.finish()
     }
 
+    @Test func streamingCallsLeaveRoomForOtherCalls() throws {
+        let wire = try connect()
+        for call in 1...GRPCServerSettings.streamingCallsMax {
+            try wire.call("LogBroker/Consume", on: 2 * call - 1, ByteBuffer(), isLast: false)
+            if call == GRPCServerSettings.streamingCallsToWiden { try wire.send(.settings, flags: 1) }
+        }
+        try wire.call("LogBroker/Consume", on: 100_001, ByteBuffer(), isLast: false)
+        #expect(try wire.sent() == ["100001 status 8", "100001 reset 0"])
+        try wire.cancel(1)
+        try wire.call("LogBroker/Consume", on: 100_003)
+        try wire.call("KeyValue/Get", on: 100_005)
+        #expect(try wire.sent() == ["100005 200", "100005 data", "100005 status 0"])
+        try wire.finish()
+    }
+
     enum Flood: CaseIterable {
         case cancels, provokedResets, continuations, emptyData, settings, priorities, longHeaders, unreadResets
     }

@@ -115,7 +115,7 @@ final class HTTP2Session {
         self.delegate = nil
         if result < 0 {
             refuse(result == Int(NGHTTP2_ERR_BAD_CLIENT_MAGIC.rawValue) ? .protocolError : .enhanceYourCalm)
-        } else if nghttp2_session_get_outbound_queue_size(session) > Self.waitingFramesMax {
+        } else if nghttp2_session_get_outbound_queue_size(session) > max(Self.waitingFramesMax, 4 * streams.count) {
             refuse(.enhanceYourCalm, "too_many_unread_frames")
         }
     }
@@ -158,6 +158,13 @@ final class HTTP2Session {
 // MARK: - Frames of the connection
 
 extension HTTP2Session {
+    /// Announces a new limit of concurrent streams.
+    func allowStreams(_ count: Int) {
+        var entry = nghttp2_settings_entry(
+            settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue), value: UInt32(count))
+        check(nghttp2_submit_settings(session, 0, &entry, 1))
+    }
+
     func ping(_ data: UInt64) {
         withUnsafeBytes(of: data.bigEndian) {
             check(nghttp2_submit_ping(session, 0, $0.baseAddress?.assumingMemoryBound(to: UInt8.self)))

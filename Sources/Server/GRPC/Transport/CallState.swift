@@ -18,6 +18,7 @@ struct CallState {
     /// What the stream holds of the node's budgets.
     private var answerShare: AnyObject?
     private(set) var isStrangers: Bool = false
+    private(set) var isStreaming: Bool = false
     private var unfinishedBytes: Int = 0
     private var unfinished: UnfinishedRequest = UnfinishedRequest()
     /// Since the client last made progress with the answer.
@@ -28,6 +29,8 @@ struct CallState {
     var isCheapToCancel: Bool { if case .etcd = route { !isStrangers } else { false } }
 
     mutating func noteStranger() { isStrangers = true }
+
+    mutating func noteStreaming() { isStreaming = true }
 
     mutating func begin(_ call: KeyCall) { (route, key) = (.key(call.method), call) }
 

@@ -30,6 +30,8 @@ final class GRPCConnection: ChannelInboundHandler {
     private var isFlushing: Bool = false
     private var isClosing: Bool = false
     private var isDraining: Bool = false
+    private var streamingCalls: Int = 0
+    private var isWidened: Bool = false
 
     /// - Parameter start: gives a call to its service.
     init(
@@ -160,6 +162,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
             if keys == nil { keys = KeyStreams(self, keyMethods) }
             keys?.begin(KeyCall(method, call, trace: keyMethods.trace(in: headers), bytesMax: bytesMax), on: stream)
         case (.etcd(let method), let service?):
+            guard !method.isStream || admitStreamingCall(on: stream) else { return }
             if etcd == nil {
                 etcd = EtcdStreams(self, service)
                 if isDraining { etcd?.drain() }
@@ -207,11 +210,28 @@ extension GRPCConnection: HTTP2SessionDelegate {
         case .service: break
         }
         endCall(of: stream)
+        if stream.call.isStreaming { streamingCalls -= 1 }
         if stream.call.isStrangers { gate.endStream(on: accepted) }
     }
 
     func pingReceived(_ data: UInt64, isAnswer: Bool) {
         perform(control.notePing(data, isAnswer: isAnswer, now: loop.now))
+    }
+
+    /// Keeps streaming calls from taking the places of the others. Returns false if it has refused the call.
+    private func admitStreamingCall(on stream: HTTP2Stream) -> Bool {
+        let limit = GRPCServerSettings.streamingCallsMax
+        guard streamingCalls < limit else {
+            let message = "a connection has at most \(limit) streaming calls; end some, or open another connection"
+            finish(stream, with: RPCError(code: .resourceExhausted, message: message))
+            return false
+        }
+        stream.call.noteStreaming()
+        streamingCalls += 1
+        if streamingCalls >= GRPCServerSettings.streamingCallsToWiden, !exchange(&isWidened, with: true) {
+            session.allowStreams(GRPCServerSettings.callsMax + limit)
+        }
+        return true
     }
 
     private func requestBytesMax(isBulk: Bool) -> Int {
@@ -277,6 +297,7 @@ extension GRPCConnection {
 extension GRPCConnection {
     private func beginServiceCall(_ headers: HeaderBlock, on stream: HTTP2Stream) {
         let (path, id): (String, Int32) = (headers.path, stream.id)
+        guard !GRPCRules.streamingPaths.contains(path) || admitStreamingCall(on: stream) else { return }
         let bytesMax: Int =
             path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
             ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: GRPCServerSettings.bulkPaths.contains(path))
