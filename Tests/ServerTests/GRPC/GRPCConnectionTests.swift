@@ -33,8 +33,12 @@ private final class LargeValues: PlainKeysOnly {
 }
 
 @Suite(.shared) struct GRPCConnectionTests {
-    private func connect(window: Int = 1 << 30, acceptsSettings: Bool = true) throws -> GRPCWire {
-        try GRPCWire(RequestLayer { .success(LargeValues()) }, window: window, acceptsSettings: acceptsSettings)
+    private func connect(window: Int = 1 << 30, acceptsSettings: Bool = true, isStranger: Bool = false) throws
+        -> GRPCWire
+    {
+        try GRPCWire(
+            RequestLayer { .success(LargeValues()) }, window: window, acceptsSettings: acceptsSettings,
+            isStranger: isStranger)
     }
 
     @Test func whatIsNoCallIsRefusedAndTheConnectionLivesOn() throws {
@@ -235,7 +239,7 @@ private final class LargeValues: PlainKeysOnly {
 
     @Test(arguments: Flood.allCases) func aFloodEndsTheConnection(_ flood: Flood) throws {
         // A client that has not accepted the limit on streams gets a reset for each one beyond it.
-        let wire = try connect(acceptsSettings: flood != .unreadResets)
+        let wire = try connect(acceptsSettings: flood != .unreadResets, isStranger: true)
         try wire.call("KeyValue/Put", on: 1, ByteBuffer(), isLast: false)
         if flood == .continuations { try wire.send(.headers, on: 3) }
         wire.channel.isWritable = flood != .unreadResets
@@ -270,8 +274,23 @@ private final class LargeValues: PlainKeysOnly {
         try wire.finish()
     }
 
-    @Test func cancelsAreForgottenAfterAWhile() throws {
+    /// No service runs here, so its calls are never under way.
+    @Test(arguments: [("KeyValue/Put", 0, false), ("KeyValue/Put", 20, true), ("LogBroker/Produce", 20, false)])
+    func onlyEarlyCancelsOfAKnownClientCount(method: String, milliseconds: Int, survives: Bool) throws {
         let wire = try connect()
+        for first in stride(from: 0, through: FloodGuard.cheapCancelsMax, by: 500) {
+            #expect(wire.channel.isActive)
+            let streams = (first..<first + 500).map { 1 + 2 * $0 }
+            for stream in streams { try wire.call(method, on: stream, ByteBuffer(), isLast: false) }
+            wire.channel.embeddedEventLoop.advanceTime(by: .milliseconds(Int64(milliseconds)))
+            for stream in streams { try wire.cancel(stream) }
+        }
+        #expect(wire.channel.isActive == survives)
+        try wire.finish()
+    }
+
+    @Test func cancelsAreForgottenAfterAWhile() throws {
+        let wire = try connect(isStranger: true)
         for call in 0..<3 * FloodGuard.cancelsMax {
             try wire.call("KeyValue/Put", on: 1 + 2 * call)
             try wire.cancel(1 + 2 * call)

@@ -7,9 +7,12 @@ import CNghttp2
 struct FloodGuard {
     /// The time for which the counts add up.
     static let periodSeconds: Int = 30
+    /// Cancelled calls of a client that has not authenticated.
     static let cancelsMax: Int = 200
-    /// Cancelled calls that have no task and whose client is known. Kubernetes cancels many at once.
+    /// Calls that any other client cancels before they are under way. Kubernetes cancels many at once.
     static let cheapCancelsMax: Int = 10_000
+    /// The age from which a call is under way without an answer. The limit of open calls bounds how many get so old.
+    static let earlyCancelMilliseconds: Int64 = 20
     /// SETTINGS, PRIORITY, and DATA without bytes that does not end its stream.
     static let emptyFramesMax: Int = 1_000
     /// CONTINUATION frames of one header block.

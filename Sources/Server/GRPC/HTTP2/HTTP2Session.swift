@@ -15,6 +15,8 @@ protocol HTTP2SessionDelegate: AnyObject {
     func frameEnded(on stream: HTTP2Stream)
     /// Bytes have left the stream's outbox for the socket.
     func streamSent(bytes: Int, on stream: HTTP2Stream)
+    /// The client has reset the stream, or has provoked that. `streamClosed` follows.
+    func streamCancelled(_ stream: HTTP2Stream)
     /// What its outbox still holds is never sent.
     func streamClosed(_ stream: HTTP2Stream)
     /// The library answers the client's pings.
@@ -28,6 +30,7 @@ final class HTTP2Stream {
     var call: CallState = CallState()
     fileprivate(set) var isInputOpen: Bool = true
     fileprivate(set) var hasSentHeaders: Bool = false
+    fileprivate(set) var hasSentData: Bool = false
 
     fileprivate var outbox: Outbox = Outbox()
     /// They wait until the outbox is empty.
@@ -35,7 +38,6 @@ final class HTTP2Stream {
     /// The library has found the outbox empty, and does not look again by itself.
     fileprivate var isDeferred: Bool = false
     fileprivate var stopsInputAtEnd: Bool = false
-    fileprivate var hasSentData: Bool = false
     /// The server has sent its last frame, or has reset the stream.
     fileprivate var hasEnded: Bool = false
 
@@ -139,6 +141,10 @@ final class HTTP2Session {
     }
 
     func advance(seconds: Int) { floods.advance(seconds: seconds) }
+
+    func countCancel(isCheap: Bool) {
+        if !floods.allowsCancel(isCheap: isCheap) { refuse(.enhanceYourCalm, "too_many_resets") }
+    }
 
     /// Ends the session without a frame, because its socket is closed.
     /// - Returns: the streams that were open.
@@ -442,9 +448,7 @@ extension HTTP2Session {
     private func closeStream(_ id: Int32) {
         guard let stream: HTTP2Stream = streams.removeValue(forKey: id) else { return }
         unsentBytes -= stream.outbox.byteCount
+        if !stream.hasEnded { delegate?.streamCancelled(stream) }
         delegate?.streamClosed(stream)
-        let isCheap: Bool = stream.call.isCheapToCancel
-        if stream.hasEnded || (isCheap && stream.hasSentData) { return }
-        if !floods.allowsCancel(isCheap: isCheap) { refuse(.enhanceYourCalm, "too_many_resets") }
     }
 }

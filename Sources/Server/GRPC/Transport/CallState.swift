@@ -25,8 +25,14 @@ struct CallState {
     private var stalledSeconds: Int = 0
     private var sentBytes: Int = 0
 
-    /// Whether the client's cancelling counts against ``FloodGuard/cheapCancelsMax``, and only until the first answer.
-    var isCheapToCancel: Bool { if case .etcd = route { !isStrangers } else { false } }
+    private var opened: NIODeadline = .distantPast
+
+    mutating func noteOpened(at time: NIODeadline) { opened = time }
+
+    /// Whether the client has waited for the call, and the server has kept up with starting calls.
+    func isUnderWay(now: NIODeadline) -> Bool {
+        now - opened >= .milliseconds(FloodGuard.earlyCancelMilliseconds) && service?.hasStarted != false
+    }
 
     mutating func noteStranger() { isStrangers = true }
 

@@ -30,6 +30,7 @@ final class GRPCConnection: ChannelInboundHandler {
     private var isFlushing: Bool = false
     private var isClosing: Bool = false
     private var isDraining: Bool = false
+    private var lastRead: NIODeadline = .distantPast
     private var streamingCalls: Int = 0
     private var isWidened: Bool = false
 
@@ -72,7 +73,10 @@ extension GRPCConnection {
         etcd.take()?.close()
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) { session.receive(unwrapInboundIn(data), for: self) }
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        lastRead = loop.now
+        session.receive(unwrapInboundIn(data), for: self)
+    }
 
     func channelReadComplete(context: ChannelHandlerContext) {
         control.noteRead()
@@ -153,6 +157,7 @@ extension GRPCConnection {
 extension GRPCConnection: HTTP2SessionDelegate {
     func streamOpened(_ stream: HTTP2Stream, with headers: HeaderBlock) {
         let call: CallHeaders = CallHeaders(headers)
+        stream.call.noteOpened(at: lastRead)
         if gate.beginStream(on: accepted) { stream.call.noteStranger() }
         if let rejection: ResponseFields = call.rejection { return finish(stream, with: rejection) }
         switch (call.route, etcdService) {
@@ -201,6 +206,12 @@ extension GRPCConnection: HTTP2SessionDelegate {
         case .etcd: etcd?.noteSent(bytes, on: stream)
         case .service: stream.call.service?.noteSent(bytes: bytes)
         }
+    }
+
+    /// A client resets each call whose deadline passes, and each stream that it no longer needs. That is no flood.
+    func streamCancelled(_ stream: HTTP2Stream) {
+        if accepted.isUnauthenticated { return session.countCancel(isCheap: false) }
+        if !stream.hasSentData, !stream.call.isUnderWay(now: lastRead) { session.countCancel(isCheap: true) }
     }
 
     func streamClosed(_ stream: HTTP2Stream) {

@@ -132,6 +132,8 @@ extension ServiceCall {
         state.withLock { $0.reader != nil && $0.messages.isInMessage ? $0.messages.messageCount : nil }
     }
 
+    var hasStarted: Bool { state.withLock { $0.cancellation != nil } }
+
     func drainOutput() -> [Output] { state.withLock { exchange(&$0.outbox, with: []) } }
 
     /// Bytes of the call's messages have left for the socket.
