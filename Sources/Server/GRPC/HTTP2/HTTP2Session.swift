@@ -57,6 +57,7 @@ final class HTTP2Session {
     static let waitingFramesMax: Int = 8 * GRPCServerSettings.callsMax
     /// ``drainFrames(for:)`` returns once it has this much.
     private static let batchBytes: Int = 128 * 1024
+    private static let needsIncrementalStreams: Bool = strata_nghttp2_needs_incremental_streams() != 0
 
     fileprivate enum Trailers {
         case success
@@ -88,12 +89,15 @@ final class HTTP2Session {
         let this: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
         let result: Int32 = nghttp2_session_server_new2(&session, Self.callbacks, this, Self.options)
         precondition(result == 0, "no memory for an HTTP/2 session")
-        let settings: [nghttp2_settings_entry] = [
+        var settings: [nghttp2_settings_entry] = [
             (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, GRPCServerSettings.windowBytes),
             (NGHTTP2_SETTINGS_MAX_FRAME_SIZE, GRPCServerSettings.frameBytesMax),
             (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HeaderBlock.bytesMax),
             (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, GRPCServerSettings.callsMax),
         ].map { nghttp2_settings_entry(settings_id: Int32($0.0.rawValue), value: UInt32($0.1)) }
+        if Self.needsIncrementalStreams {
+            settings.append(nghttp2_settings_entry(settings_id: STRATA_NGHTTP2_NO_RFC7540_PRIORITIES, value: 1))
+        }
         check(nghttp2_submit_settings(session, 0, settings, settings.count))
         check(nghttp2_session_set_local_window_size(session, 0, 0, Int32(GRPCServerSettings.windowBytes)))
     }
@@ -400,6 +404,7 @@ extension HTTP2Session {
             let code: HTTP2Code = acceptsStreams ? .protocolError : .refusedStream
             return check(nghttp2_submit_rst_stream(session, 0, id, code.rawValue))
         }
+        if Self.needsIncrementalStreams { check(strata_nghttp2_make_incremental(session, id)) }
         let stream: HTTP2Stream = HTTP2Stream(id: id)
         (streams[id], newestStream) = (stream, id)
         delegate?.streamOpened(stream, with: headers)
