@@ -62,6 +62,8 @@ final class HTTP2Session {
     fileprivate enum Trailers {
         case success
         case fields(ResponseFields)
+        /// The last DATA frame ends the stream.
+        case omitted
     }
 
     private(set) var streams: [Int32: HTTP2Stream] = [:]
@@ -248,6 +250,13 @@ extension HTTP2Session {
         fields.withPairs { check(nghttp2_submit_response(session, stream.id, $0, $1, nil)) }
     }
 
+    /// Gives the whole answer to a request that is no gRPC call. The text must not be empty.
+    func answer(_ stream: HTTP2Stream, with fields: ResponseFields, text: String) {
+        (stream.outbox, stream.trailers) = (.plain(Array(text.utf8)), .omitted)
+        unsentBytes += stream.unsentBytes
+        respond(on: stream, with: fields)
+    }
+
     /// Drops the queued messages of which the client has seen nothing.
     /// - Returns: their bytes.
     func dropMessages(of stream: HTTP2Stream) -> Int {
@@ -281,6 +290,7 @@ extension HTTP2Session {
 
     private func submit(_ trailers: Trailers, on stream: HTTP2Stream) {
         switch trailers {
+        case .omitted: stream.hasEnded = true
         case .success:
             check(nghttp2_submit_trailer(session, stream.id, Self.successPairs.baseAddress, Self.successPairs.count))
         case .fields(let fields): fields.withPairs { check(nghttp2_submit_trailer(session, stream.id, $0, $1)) }
@@ -419,6 +429,7 @@ extension HTTP2Session {
         flags?.pointee |= NGHTTP2_DATA_FLAG_NO_COPY.rawValue
         if stream.outbox.byteCount <= length, let trailers: Trailers = stream.trailers.take() {
             flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue | NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue
+            if case .omitted = trailers { flags?.pointee &= ~NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue }
             submit(trailers, on: stream)
         }
         return min(length, stream.outbox.byteCount)

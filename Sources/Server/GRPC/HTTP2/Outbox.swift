@@ -27,6 +27,14 @@ struct Outbox {
         return message.byteCount
     }
 
+    /// Holds bytes that are no message, and so have no prefix.
+    static func plain(_ bytes: [UInt8]) -> Outbox {
+        var outbox = Outbox()
+        outbox.first = Message(head: bytes, body: [])
+        (outbox.writtenOfFirst, outbox.byteCount) = (MessageReader.prefixBytes, bytes.count)
+        return outbox
+    }
+
     /// Moves the oldest bytes, at most ``byteCount``.
     mutating func move(_ count: Int, to output: inout ByteBuffer) {
         var left: Int = count

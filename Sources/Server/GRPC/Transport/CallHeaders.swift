@@ -38,17 +38,23 @@ struct CallHeaders {
     private(set) var requestID: String?
     /// Nanoseconds; nil if the client has set no deadline.
     private(set) var timeout: UInt64?
-    /// The whole answer, if the request is no call that this server can serve.
+    /// The fields of the answer, if the request is no call that this server can serve.
     private(set) var rejection: ResponseFields?
+    /// Whether ``notGRPC`` follows those fields as a body.
+    private(set) var needsExplanation: Bool = false
+
+    static let notGRPC: String =
+        "over HTTP/2 this port serves only gRPC; use HTTP/1.1 (curl --http1.1), or the node's --http port\n"
 
     init(_ headers: HeaderBlock) {
-        var (isGRPC, isPost) = (false, false)
+        var (isGRPC, isPost, isHead) = (false, false, false)
         var encoding: String?
         headers.forEach { name, value in
             if name.equals(":path") {
                 route = CallRoute(path: value)
             } else if name.equals(":method") {
                 isPost = value.equals("POST")
+                isHead = !isPost && value.equals("HEAD")
             } else if name.equals("content-type") {
                 isGRPC = Self.isGRPC(value)
             } else if name.equals("authorization") {
@@ -62,7 +68,8 @@ struct CallHeaders {
             }
         }
         if !isGRPC {
-            rejection = ResponseFields([(":status", "415")])
+            rejection = ResponseFields([(":status", "415"), ("content-type", "text/plain")])
+            needsExplanation = !isHead
         } else if !isPost {
             rejection = .response.adding(
                 RPCError(code: .invalidArgument, message: "a gRPC call must use the method POST"))

@@ -159,7 +159,10 @@ extension GRPCConnection: HTTP2SessionDelegate {
         let call: CallHeaders = CallHeaders(headers)
         stream.call.noteOpened(at: lastRead)
         if gate.beginStream(on: accepted) { stream.call.noteStranger() }
-        if let rejection: ResponseFields = call.rejection { return finish(stream, with: rejection) }
+        if let rejection: ResponseFields = call.rejection {
+            guard call.needsExplanation else { return finish(stream, with: rejection) }
+            return session.answer(stream, with: rejection, text: CallHeaders.notGRPC)
+        }
         switch (call.route, etcdService) {
         case (.key(let method), _):
             let bytesMax: Int =
