@@ -49,6 +49,8 @@ enum EtcdError {
         code: .invalidArgument, message: "strata-session must be three numbers: CLIENT,SEQUENCE,ACKNOWLEDGED")
     static let unknownComparison: RPCError = RPCError(
         code: .invalidArgument, message: "a comparison has a result or a target that etcd 3.5 does not know")
+    static let unknownAlarm: RPCError = RPCError(
+        code: .invalidArgument, message: "the type of alarm is not known; use NONE, NOSPACE or CORRUPT")
     static let alarmsAreAutomatic: RPCError = RPCError(
         code: .unimplemented, message: "alarms can only be listed; NOSPACE ends by itself when the disk has room")
     static let answerTooLarge: RPCError = RPCError(

@@ -20,6 +20,7 @@ func gatewayTargets() -> [FuzzTarget] {
 
 private let bodies: [(String, String)] = [
     ("kv/put", #"{"key":"YQ==","value":"Yg","lease":"7","other":[{"a":"}\"\\"},null,-1.5e3]}"#),
+    ("kv/put", #"{"k\u0065y":"YQ\u003d\u003D","value":"Pj4\u002B\r\nPz8\/"}"#),
     ("kv/range", #" {"key":"AA==","rangeEnd":"AA==","limit":10,"sort_order":"DESCEND","sort_target":3}"#),
     ("kv/txn", #"{"compare":[{"target":"MOD","mod_revision":"0"}],"success":[{"request_txn":{"failure":[{}]}}]}"#),
     ("watch", #"{"create_request":{"key":"YQ==","filters":["NOPUT",1]}} {"progress_request":{}}"#),

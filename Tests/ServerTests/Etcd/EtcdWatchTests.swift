@@ -74,7 +74,7 @@ import Testing
         defer { desk.finish() }
         desk.open()
         try desk.create("a", to: "\0") { $0.filters = [.noput] }
-        try desk.create("a", to: "\0") { $0.filters = [.nodelete, .UNRECOGNIZED(9)] }
+        try desk.create("a", to: "\0") { $0.filters = [.nodelete] }
         _ = try desk.words()
         desk.store.write(["a"])
         #expect(try desk.words() == ["1@2 a:2"])

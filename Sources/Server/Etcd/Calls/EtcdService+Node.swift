@@ -91,6 +91,7 @@ extension EtcdService {
             return completion(.failure(EtcdError.malformed))
         }
         guard request.action == .get else { return completion(.failure(EtcdError.alarmsAreAutomatic)) }
+        if case .UNRECOGNIZED = request.alarm { return completion(.failure(EtcdError.unknownAlarm)) }
         let isWanted: Bool = request.alarm == Etcdserverpb_AlarmType.none || request.alarm == .nospace
         let pending: PendingRequests.Request<[UInt64]>? = PendingRequests.shared.begin(.read) { [node] result in
             switch result {

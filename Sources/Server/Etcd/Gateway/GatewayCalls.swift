@@ -92,6 +92,10 @@ package final class GatewayCalls {
             return refuse(RPCError(code: .unimplemented, message: "Method Not Allowed; use POST"))
         }
         let headers: EtcdHeaders = Self.headers(of: request.headerFields)
+        if headers.timeout == nil, request.headerFields.contains(where: { $0.name.canonicalName == "grpc-timeout" }) {
+            let message = "Grpc-Timeout must be up to eight digits and one of the units H, M, S, m, u and n, as in 5S"
+            return refuse(RPCError(code: .invalidArgument, message: message))
+        }
         id = id == .max ? 1 : id + 1
         call = Call(route: route, splitter: JSONSplitter(bytesMax: route.textBytesMax))
         if let timeout: UInt64 = headers.timeout, timeout < UInt64(Int64.max / 2) {

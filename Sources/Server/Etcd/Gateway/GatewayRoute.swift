@@ -59,6 +59,7 @@ struct GatewayRoute: Sendable {
     func message(fromJSON text: [UInt8]) throws(RPCError) -> [UInt8] {
         var options: JSONDecodingOptions = JSONDecodingOptions()
         options.ignoreUnknownFields = true
+        let text = try GatewayJSON.prepared(text, for: request.protoMessageName)
         let message: [UInt8]
         do {
             message = try request.init(jsonUTF8Bytes: text, options: options).serializedBytes()

@@ -21,6 +21,7 @@ struct WatchCreation {
     private(set) var wantsNotices: Bool = false
     private var start: Int64 = 0
     private var isRangeEmpty: Bool = false
+    private var unknownFilter: Int64?
 
     fileprivate init(_ message: WireReader) throws(RPCError) {
         var reader: WireReader = message
@@ -35,6 +36,7 @@ struct WatchCreation {
                 try reader.integers { filter in
                     if filter == 0 { selection.omitsPuts = true }
                     if filter == 1 { selection.omitsDeletes = true }
+                    if filter != 0, filter != 1 { unknownFilter = filter }
                 }
             case 6: selection.returnsPrevious = try reader.flag()
             case 7: id = try reader.integer()
@@ -51,6 +53,7 @@ struct WatchCreation {
     /// The `cancel_reason` of a request that is refused whatever the store holds.
     var problem: String? {
         if isRangeEmpty { return "mvcc: watcher range is empty" }
+        if let unknownFilter { return "the filter \(unknownFilter) is not known; use NOPUT or NODELETE" }
         if id == WatchResponse.noWatch { return "the watch ID -1 stands for the whole stream; choose another, or 0" }
         return selection.range.problem?.description
     }
