@@ -178,7 +178,14 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         case .head(var head):
             // If the request's body is left unread, the connection can't serve another request.
             let isCutShort = exchanges.count == 1 && isReading
-            let isLast = isCutShort || !exchange.keepsAlive || !head.isKeepAlive
+            // HTTP/1.0 has no chunks, so the end of the connection ends a body of unknown length (RFC 9112 §6.1).
+            let endsByClose =
+                exchange.isOld && head.status.mayHaveResponseBody && !head.headers.contains(name: "Content-Length")
+            if endsByClose {
+                head.version = .http1_0
+                head.headers.remove(name: "Transfer-Encoding")
+            }
+            let isLast = isCutShort || endsByClose || !exchange.keepsAlive || !head.isKeepAlive
             exchanges[0].isLast = isLast
             if isLast {
                 head.headers.replaceOrAdd(name: "Connection", value: "close")
