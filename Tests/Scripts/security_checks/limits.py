@@ -41,6 +41,9 @@ def check_rate(part, node, ada, bob):
             return outcome.verdict == LIMITED and flag in outcome.text
         part.eventually(f"{request} reaches {flag}", is_limited)
     check_bystander(part, node, ada, bob)
+    if flag == "--limit-requests":
+        for _ in range(3):
+            part.expect(f"etcd's sign-in under {flag}", etcd.sign_in("admin", PASSWORD)[0](node, STRANGER), OK)
     part.check(f"{flag} spares probes", node.call("GET", "/healthz", token=None).status == 200)
     part.eventually(f"{flag} serves again", lambda: requests[0](node, Caller(ada)).verdict == OK)
 
