@@ -146,9 +146,8 @@ def _many_streams(part: Part, plan: Plan, node: Node) -> None:
     watch = plan.api.methods["Watch"]
     with Client(plan.api, node.address("grpc")) as client:
         begin = client.channel.unary_stream(watch.path, watch.request.SerializeToString, watch.response.FromString)
-        streams = []
-        for _ in range(1100):
-            streams.append(begin(watch.request(create_request={"key": b"many"}), timeout=WAIT_SECONDS))
-            next(streams[-1])
+        streams = [begin(watch.request(create_request={"key": b"many"}), timeout=WAIT_SECONDS) for _ in range(1100)]
+        for stream in streams:
+            next(stream)
         client.must("Put", key=b"many")
         part.check("a call passes 1,100 open streams", all(next(stream).events for stream in streams))

@@ -222,7 +222,6 @@ private final class LargeValues: PlainKeysOnly {
         let wire = try connect()
         for call in 1...GRPCServerSettings.streamingCallsMax {
             try wire.call("LogBroker/Consume", on: 2 * call - 1, ByteBuffer(), isLast: false)
-            if call == GRPCServerSettings.streamingCallsToWiden { try wire.send(.settings, flags: 1) }
         }
         try wire.call("LogBroker/Consume", on: 100_001, ByteBuffer(), isLast: false)
         #expect(try wire.sent() == ["100001 status 8", "100001 reset 0"])

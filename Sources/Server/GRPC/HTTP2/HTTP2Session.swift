@@ -53,8 +53,8 @@ enum HTTP2Code: UInt32 {
 
 /// A connection's frames, header tables and windows. It lives on the connection's event loop.
 final class HTTP2Session {
-    /// Frames other than DATA that may wait for the socket: four for each call, and answers to pings and settings.
-    static let waitingFramesMax: Int = 8 * GRPCServerSettings.callsMax
+    /// Frames other than DATA that may wait for the socket, or four for each open call if that is more.
+    static let waitingFramesMax: Int = 8192
     /// ``drainFrames(for:)`` returns once it has this much.
     private static let batchBytes: Int = 128 * 1024
     private static let needsIncrementalStreams: Bool = strata_nghttp2_needs_incremental_streams() != 0
@@ -170,13 +170,6 @@ final class HTTP2Session {
 // MARK: - Frames of the connection
 
 extension HTTP2Session {
-    /// Announces a new limit of concurrent streams.
-    func allowStreams(_ count: Int) {
-        var entry = nghttp2_settings_entry(
-            settings_id: Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue), value: UInt32(count))
-        check(nghttp2_submit_settings(session, 0, &entry, 1))
-    }
-
     func ping(_ data: UInt64) {
         withUnsafeBytes(of: data.bigEndian) {
             check(nghttp2_submit_ping(session, 0, $0.baseAddress?.assumingMemoryBound(to: UInt8.self)))

@@ -32,7 +32,6 @@ final class GRPCConnection: ChannelInboundHandler {
     private var isDraining: Bool = false
     private var lastRead: NIODeadline = .distantPast
     private var streamingCalls: Int = 0
-    private var isWidened: Bool = false
 
     /// - Parameter start: gives a call to its service.
     init(
@@ -242,9 +241,6 @@ extension GRPCConnection: HTTP2SessionDelegate {
         }
         stream.call.noteStreaming()
         streamingCalls += 1
-        if streamingCalls >= GRPCServerSettings.streamingCallsToWiden, !exchange(&isWidened, with: true) {
-            session.allowStreams(GRPCServerSettings.callsMax + limit)
-        }
         return true
     }
 

@@ -28,12 +28,11 @@ enum GRPCServerSettings {
     ].map { "/" + $0.fullyQualifiedMethod }
     /// The most concurrent calls on one connection; clients queue further calls. The limit must be announced. Otherwise
     /// clients assume none, and nothing bounds the streams of a connection.
-    static let callsMax = 1024
+    /// It is never raised later, because gRPC's C library would not start the calls that it has queued.
+    static let callsMax: Int = streamingCallsMax + 1024
     /// The most streaming calls on one connection, such as watches. They may never end, so one more is refused: in the
     /// client's queue it would hold up all later calls.
     static let streamingCallsMax: Int = 16_384
-    /// With this many streaming calls, a connection's announced limit grows by ``streamingCallsMax``.
-    static let streamingCallsToWiden: Int = 128
     /// The idle time after which the server pings a client, so that streams to dead machines end.
     static let keepaliveSeconds = 10
     static let keepaliveTimeoutSeconds = 5
