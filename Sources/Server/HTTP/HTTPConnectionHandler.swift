@@ -64,6 +64,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
     private var exchanges: [Exchange] = []
     /// The newest request's body has not ended.
     private var isReading = false
+    /// What the decoder has to do once that body has ended.
+    private var decoderStep: RequestDecoder.NextStep = .proceed
     /// The deadline of that body; nil before its first part. Hummingbird times out slow heads and idle connections.
     private var bodyDeadline: NIODeadline?
     /// Completes when the socket has accepted the newest answer that kept the connection open.
@@ -87,6 +89,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let part = unwrapInboundIn(data)
+        if case .head = part { decoderStep = .proceed }
         guard case .open = phase else { return drop(part, context) }
         switch part {
         case .head(let head):
@@ -96,10 +99,11 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                     .tooManyRequests, "too many requests before authentication; wait for the first answer", context)
             }
             isReading = true
+            decoderStep = RequestDecoder.NextStep(after: head)
             let isOld = Self.isOld(head.version)
             exchanges.append(
                 Exchange(
-                    isHead: head.method == .HEAD, keepsAlive: head.isKeepAlive, isOld: isOld,
+                    isHead: head.method == .HEAD, keepsAlive: head.isKeepAlive && decoderStep != .discard, isOld: isOld,
                     expectsContinue: !isOld && head.headers.contains(name: "Expect")))
         case .body:
             let now = context.eventLoop.now
@@ -108,6 +112,13 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         case .end: (isReading, bodyDeadline) = (false, nil)
         }
         context.fireChannelRead(data)
+    }
+
+    /// Tells the decoder how to go on after the parts that it has passed on. A restart is asked for once.
+    func nextDecoderStep() -> RequestDecoder.NextStep {
+        guard !isReading else { return .proceed }
+        defer { if decoderStep == .restart { decoderStep = .proceed } }
+        return decoderStep
     }
 
     /// HTTP/1.0 and before.

@@ -7,7 +7,7 @@ import Hummingbird
 import HummingbirdCore
 package import Logging
 package import NIOCore
-import NIOHTTPTypesHTTP1
+import NIOHTTPTypes
 package import ServerConfig
 import ServiceLifecycle
 package import StrataNode
@@ -97,35 +97,24 @@ private struct HTTPConnections: ServerChildChannel {
         self.gate = gate
         self.etcd = etcd
         self.metrics = metrics
-        http = HTTP1Channel(
-            responder: responder,
-            configuration: .init(
-                idleTimeout: .seconds(HTTPServer.idleSecondsMax),
-                httpDecoderConfiguration: .init(
-                    maxHeaderFieldSize: HTTPConnectionHandler.headFieldBytesMax,
-                    maxHeaderListSize: HTTPConnectionHandler.headBytesMax,
-                    maxHeaderFieldCount: HTTPConnectionHandler.headFieldsMax)))
+        http = HTTP1Channel(responder: responder)
     }
 
+    /// Takes the place of Hummingbird's own setup, which can't be given another decoder.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
-        http.setup(channel: channel, logger: logger).flatMapThrowing { value in
+        channel.eventLoop.makeCompletedFuture {
             let pipeline = channel.pipeline.syncOperations
-            let codec = try pipeline.handler(type: HTTP1ToHTTPServerCodec.self)
-            let state = try pipeline.handler(type: HTTPConnectionStateHandler.self)
             // A connection keeps its first buffer, also as an idle watch. The buffer grows with the requests.
             try channel.syncOptions?.setOption(
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 256, maximum: 65_536))
-            try pipeline.addHandler(WriteCoalescer(), position: .first)
             try ConnectionMeter.install(on: channel, metrics)
             let connection = try gate.accept(channel, on: .http)
-            try pipeline.addHandler(HTTPConnectionHandler(connection: connection), position: .before(codec))
-            if let etcd {
-                let gateway: GatewayHandler = GatewayHandler(etcd, connection: connection, isLast: false)
-                try pipeline.addHandler(gateway, position: .after(state))
-            }
+            try pipeline.addHandlers(RequestDecoder.handlers(for: connection, logger: logger))
             // Behind Hummingbird's own handler, which must see every request to time out and to stop connections.
-            try pipeline.addHandler(keyRoutes(connection, channel.eventLoop), position: .after(state))
-            return value
+            try pipeline.addHandler(keyRoutes(connection, channel.eventLoop))
+            if let etcd { try pipeline.addHandler(GatewayHandler(etcd, connection: connection, isLast: false)) }
+            return try HTTP1Channel.Value(
+                wrappingChannelSynchronously: channel, configuration: .init(isOutboundHalfClosureEnabled: true))
         }
     }
 

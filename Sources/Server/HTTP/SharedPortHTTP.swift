@@ -2,11 +2,8 @@
 // and limits, and none of its routes.
 package import EtcdFrontEnd
 package import FrontEndKit
-import HummingbirdCore
 package import Logging
 package import NIOCore
-import NIOHTTP1
-import NIOHTTPTypesHTTP1
 
 /// Serves the connections of the gRPC port that begin with an HTTP method.
 package struct SharedPortHTTP: SharedPortProtocol {
@@ -22,17 +19,8 @@ package struct SharedPortHTTP: SharedPortProtocol {
 
     package func serve(_ connection: AcceptedConnection, on channel: any Channel, executor: EventLoopExecutor) throws {
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-        var limits: NIOHTTPDecoderLimitConfiguration = NIOHTTPDecoderLimitConfiguration()
-        limits.maxHeaderFieldSize = HTTPConnectionHandler.headFieldBytesMax
-        limits.maxHeaderListSize = HTTPConnectionHandler.headBytesMax
-        limits.maxHeaderFieldCount = HTTPConnectionHandler.headFieldsMax
-        let handlers: [any ChannelHandler] = [
-            WriteCoalescer(), HTTPResponseEncoder(),
-            ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)),
-            HTTPConnectionHandler(connection: connection), HTTP1ToHTTPServerCodec(secure: false),
-            HTTPConnectionStateHandler(idleTimeout: .seconds(HTTPServer.idleSecondsMax), logger: logger),
-            GatewayHandler(etcd, connection: connection, isLast: true),
-        ]
-        try channel.pipeline.syncOperations.addHandlers(handlers)
+        let pipeline = channel.pipeline.syncOperations
+        try pipeline.addHandlers(RequestDecoder.handlers(for: connection, logger: logger))
+        try pipeline.addHandler(GatewayHandler(etcd, connection: connection, isLast: true))
     }
 }

@@ -113,7 +113,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         guard !connection.isQuiescing else { throw Self.stopping }
         let handlers: [any RemovableChannelHandler] = try [
             pipeline.handler(type: HTTPResponseEncoder.self),
-            pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self), connection,
+            pipeline.handler(type: ByteToMessageHandler<RequestDecoder>.self), connection,
             pipeline.handler(type: HTTP1ToHTTPServerCodec.self),
             pipeline.handler(type: HTTPConnectionStateHandler.self), pipeline.handler(type: KeyRouteHandler.self),
             pipeline.handler(type: WriteCoalescer.self),
