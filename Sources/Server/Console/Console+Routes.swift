@@ -127,10 +127,7 @@ extension Console {
     }
 
     private func query(_ request: Request, known: [String]) throws -> QueryParameters {
-        guard let found = QueryParameters(request.uri.query), found.names.allSatisfy({ known.contains($0) }) else {
-            throw HTTPProblem.badRequest("the query is wrong; give only \(known.joined(separator: " and ")), escaped")
-        }
-        return found
+        try QueryParameters(request.uri.query, known: known)
     }
 
     private func answer(_ value: some Encodable) throws -> Response {

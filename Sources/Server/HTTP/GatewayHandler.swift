@@ -157,7 +157,10 @@ final class GatewayHandler: ChannelDuplexHandler, RemovableChannelHandler {
         expectsContinue = head.headerFields[.expect] != nil
         let authenticator: Authenticator = service.authenticator
         guard let refusal: AccessRefusal = CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames)
-        else { return calls.begin(head) }
+        else {
+            guard let problem = HeaderRules().problem(of: head) else { return calls.begin(head) }
+            return calls.reject(problem.sentence, as: problem.status)
+        }
         let origin: RequestOrigin = RequestOrigin(connection, on: connection.listener)
         let path: String = String((head.path ?? "").prefix { $0 != "?" })
         calls.deny(authenticator.refuse(refusal, origin, action: "cross-site", resource: path).sentence)

@@ -118,6 +118,12 @@ package struct HTTPBody {
         _ = try await HTTPBody(of: request, context, known: [], example: "no body", beside: query, isOptional: true)
     }
 
+    /// Refuses a GET that has fields in a body. Without them it would read all keys instead of those that they name.
+    static func refuseBody(ofRead request: Request, _ context: HTTPRequestContext) async throws {
+        guard request.headers.contains(.contentLength) || request.headers.contains(.transferEncoding) else { return }
+        try await refuseInput(of: request, context, beside: QueryParameters(nil))
+    }
+
     /// Receives the body, and counts it against the rates.
     static func bytes(of request: Request, _ context: HTTPRequestContext) async throws -> ByteBuffer {
         let tooLong = HTTPProblem(

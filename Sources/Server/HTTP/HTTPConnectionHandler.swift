@@ -130,6 +130,11 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
         if hosts.isEmpty, !isOld(head.version) {
             return (.badRequest, "the request has no Host field, which HTTP/1.1 asks for; send Host: <host>:<port>")
         }
+        // The decoder takes any list that ends in `chunked`, and removes only that coding (RFC 9112 §6.1).
+        if head.headers.contains(name: "Transfer-Encoding"), head.headers[canonicalForm: "Transfer-Encoding"].count > 1
+        {
+            return (.notImplemented, "this server decodes only Transfer-Encoding: chunked; send no other coding")
+        }
         let expectations = head.headers["Expect"]
         if let other = expectations.first(where: { $0.lowercased() != "100-continue" }) {
             return (.expectationFailed, "the expectation '\(other)' is not known; send Expect: 100-continue or none")

@@ -48,9 +48,10 @@ package struct HTTPRouteTable {
         add(path, counting: { _ in operation }, routes)
     }
 
-    /// The same for a path whose requests count as different operations.
+    /// The same for a path whose requests count as different operations, or that has its own rules.
     func add(
-        _ path: RouterPath, counting operation: @escaping @Sendable (Request) -> OperationMetrics, _ routes: [Route]
+        _ path: RouterPath, counting operation: @escaping @Sendable (Request) -> OperationMetrics,
+        headers: HeaderRules = HeaderRules(), _ routes: [Route]
     ) {
         for route in routes {
             for method in route.methods {
@@ -58,6 +59,7 @@ package struct HTTPRouteTable {
                     try await operation(request).observe(request) {
                         var context = context
                         context.caller = try await authenticator.admit(request, context, to: route.access)
+                        if let problem = headers.problem(of: request.head) { throw problem }
                         do {
                             let response = try await route.answer(request, context)
                             if route.access.isLimited { context.caller.count(bytes: response.body.contentLength ?? 0) }

@@ -10,8 +10,9 @@ import Tracing
 extension HTTPRoutes {
     func addKeyRoutes(to table: HTTPRouteTable) {
         for (path, routes) in Dictionary(grouping: KeyRoute.allCases, by: \.path) {
+            let metrics = routes[0].metrics(in: operations.keys)
             table.add(
-                RouterPath(path), routes[0].metrics(in: operations.keys),
+                RouterPath(path), counting: { _ in metrics }, headers: routes[0].headerRules,
                 routes.map { route in
                     (route.methods, .someOf(route == .get ? .read : .write, .key), { try await answer(route, $0, $1) })
                 })

@@ -49,6 +49,8 @@ enum KeyRoute: CaseIterable {
         }
     }
 
+    var headerRules: HeaderRules { HeaderRules(writesByGet: self == .put) }
+
     func metrics(in operations: KeyOperations) -> OperationMetrics {
         switch self {
         case .get: operations.get

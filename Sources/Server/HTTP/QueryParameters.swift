@@ -23,7 +23,7 @@ package struct QueryParameters {
     }
 
     /// Parses a route's query. Refuses a parameter that is repeated or not in `known`.
-    init(_ query: String?, known: [String]) throws(HTTPProblem) {
+    package init(_ query: String?, known: [String]) throws(HTTPProblem) {
         guard let parameters = QueryParameters(query) else {
             throw .badRequest("the query has a broken percent escape; write % as %25")
         }

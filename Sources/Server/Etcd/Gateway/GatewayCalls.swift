@@ -111,6 +111,11 @@ package final class GatewayCalls {
     /// Answers a request that the connection does not let through.
     package func deny(_ sentence: String) { refuse(RPCError(code: .permissionDenied, message: sentence)) }
 
+    /// Answers a request with a header field that the gateway can't obey.
+    package func reject(_ sentence: String, as status: HTTPResponse.Status) {
+        refuse(RPCError(code: .invalidArgument, message: sentence), as: status)
+    }
+
     private static func headers(of fields: HTTPFields) -> EtcdHeaders {
         var headers: EtcdHeaders = EtcdHeaders()
         for field: HTTPField in fields {

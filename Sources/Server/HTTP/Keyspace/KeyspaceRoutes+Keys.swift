@@ -16,6 +16,9 @@ extension KeyspaceRoutes {
         if case .key = range, wanted.content != .records {
             throw HTTPProblem.badRequest("'keysOnly' and 'countOnly' are for ranges; ask for one key by HEAD")
         }
+        // A range has no entity tag.
+        if case .span = range, let problem = HeaderRules().problem(of: request.head) { throw problem }
+        try await HTTPBody.refuseBody(ofRead: request, context)
         let (answer, result): (KeyspaceAnswer, StepResult) = try await run(
             KeyTransaction(then: [.range(wanted)]), query, context)
         guard case .range(let page) = result else { throw HTTPProblem.unexpectedAnswer }

@@ -32,7 +32,7 @@ struct KeyspaceRoutes: Sendable {
         let writer: HTTPAccess = .someOf(.write, .key)
         for path in [Self.keysPath, "/v1/kv/**"] {
             table.add(
-                RouterPath(path), counting: operation,
+                RouterPath(path), counting: operation, headers: HeaderRules(takesEntityTags: true),
                 [([.get, .head], reader, read), ([.put], writer, put), ([.delete], writer, delete)])
         }
         for path in [Self.watchPath, "/v1/watch/**"] {
@@ -127,6 +127,7 @@ struct KeyspaceRoutes: Sendable {
             request.uri.query, known: FieldNames.range + ["revision", "previous"] + FieldNames.consistency)
         let range: KeyRange = try Self.range(of: request, below: Self.watchPath, query) ?? .all
         let consistency: ReadConsistency = try Self.consistency(query)
+        try await HTTPBody.refuseBody(ofRead: request, context)
         var start: WatchText.Start?
         if let revision: UInt64 = try query.integer("revision", from: 1) { start = WatchText.Start(revision: revision) }
         if let id: String = request.headers[Self.lastEventID], !id.isEmpty { start = try WatchText.start(after: id) }
