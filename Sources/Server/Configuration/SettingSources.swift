@@ -117,7 +117,7 @@ extension SettingValues {
                 throw .configuration(
                     "\(source), line \(error.line): YAML does not allow a tab here; indent with spaces")
             }
-            throw .configuration("\(source) is not \(isYAML ? "YAML" : "JSON"): \(error); \(example)")
+            throw .configuration("\(source) \(isYAML ? "is not YAML" : error.verdict): \(error); \(example)")
         }
         guard case .object(let top) = document else {
             throw .configuration("\(source) holds \(document.kind); an object is expected: \(example)")

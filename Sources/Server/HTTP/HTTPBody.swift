@@ -27,8 +27,8 @@ package struct HTTPRequestContext: RequestContext {
 package struct HTTPBody {
     /// A value may come escaped or as base64, which makes it longer.
     static let bytesMax = KeyValueLimits.valueBytesMax / 2 * 3 + KeyValueLimits.keyBytesMax
-    /// JSON values of one body. The longest list that a route accepts is that of a role's permissions.
-    static let valuesMax = 4096
+    /// JSON values of one body, except a transaction's. The longest list is that of a role's permissions.
+    package static let valuesMax = 4096
 
     private let fields: [JSONValue.Field]
     /// A valid body, shown in error messages.
@@ -41,21 +41,22 @@ package struct HTTPBody {
     ///   - isOptional: whether an empty body counts as `{}`.
     package init(
         of request: Request, _ context: HTTPRequestContext, known: [String], example: String,
-        beside query: QueryParameters? = nil, isOptional: Bool = false
+        beside query: QueryParameters? = nil, isOptional: Bool = false, valuesMax: Int = HTTPBody.valuesMax
     ) async throws {
         if query == nil { try Self.refuse(query: request.uri.query, example: example) }
         let body = try await Self.bytes(of: request, context)
-        try self.init(body, known: known, example: example, beside: query, isOptional: isOptional)
+        try self.init(body, known: known, example: example, beside: query, isOptional: isOptional, valuesMax: valuesMax)
     }
 
     /// Parses a body that has arrived whole.
-    init(_ body: ByteBuffer, known: [String], example: String, beside query: QueryParameters?, isOptional: Bool)
-        throws(HTTPProblem)
-    {
+    init(
+        _ body: ByteBuffer, known: [String], example: String, beside query: QueryParameters?, isOptional: Bool,
+        valuesMax: Int = HTTPBody.valuesMax
+    ) throws(HTTPProblem) {
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
             if isOptional, bytes.isEmpty { return .success(.object([])) }
             do throws(JSONFailure) {
-                return .success(try JSONReader.read(bytes, valuesMax: Self.valuesMax))
+                return .success(try JSONReader.read(bytes, valuesMax: valuesMax))
             } catch {
                 return .failure(error)
             }
@@ -63,7 +64,8 @@ package struct HTTPBody {
         let document: JSONValue
         switch read {
         case .success(let value): document = value
-        case .failure(let failure): document = try Self.decodeAndRead(body, after: failure, example: example)
+        case .failure(let failure):
+            document = try Self.decodeAndRead(body, after: failure, example: example, valuesMax: valuesMax)
         }
         try self.init(document, named: "the body", known: known, example: example)
         if let name = query?.names.first(where: { value($0) != nil }) {
@@ -87,8 +89,9 @@ package struct HTTPBody {
 
     /// Parses a body that has a byte order mark or is UTF-16. It runs after `failure`, so other bodies pay nothing.
     private static func decodeAndRead(
-        _ body: ByteBuffer, after failure: JSONFailure, example: String
+        _ body: ByteBuffer, after failure: JSONFailure, example: String, valuesMax: Int
     ) throws(HTTPProblem) -> JSONValue {
+        guard failure.kind == .syntax else { throw problem(failure, example: example) }
         let bytes: [UInt8] = body.withUnsafeReadableBytes { [UInt8]($0) }
         let text: [UInt8]
         do throws(InputError) {
@@ -96,12 +99,18 @@ package struct HTTPBody {
         } catch {
             throw .badRequest("the body is not JSON (\(error)); send \(example)")
         }
-        guard text != bytes else { throw .badRequest("the body is not JSON (\(failure)); send \(example)") }
+        guard text != bytes else { throw problem(failure, example: example) }
         do throws(JSONFailure) {
             return try JSONReader.read(text, valuesMax: valuesMax)
         } catch {
-            throw .badRequest("the body is not JSON (\(error)); send \(example)")
+            throw problem(error, example: example)
         }
+    }
+
+    private static func problem(_ failure: JSONFailure, example: String) -> HTTPProblem {
+        let reason = "the body \(failure.verdict) (\(failure))"
+        guard failure.kind == .size else { return .badRequest("\(reason); send \(example)") }
+        return HTTPProblem(.contentTooLarge, code: "tooLarge", "\(reason); send less")
     }
 
     static func refuse(query: String?, example: String) throws(HTTPProblem) {

@@ -178,7 +178,8 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
             refuse(
                 .requestHeaderFieldsTooLarge,
                 "the path or a field of the head is longer than \(Self.headFieldBytesMax) bytes, or all of them than "
-                    + "\(Self.headBytesMax); send a long key in the body", context)
+                    + "\(Self.headBytesMax), or the head has more than \(Self.headFieldsMax) fields; "
+                    + "send a long key in the body", context)
         } else {
             refuse(.badRequest, "this is not HTTP/1.1 (\(error))", context)
         }

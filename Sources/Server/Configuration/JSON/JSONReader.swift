@@ -2,13 +2,32 @@
 // is untrusted. The parser returns a value or an error with a position, never traps, and uses memory and stack at most
 // in proportion to the input.
 
-/// Why bytes are not a JSON document.
+/// Why bytes were not read as a JSON document.
 package struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
+    package enum Kind: Sendable {
+        /// The bytes are not JSON.
+        case syntax
+        /// It may be JSON, but it nests too deeply, or an object repeats a name or has too many.
+        case structure
+        /// It may be JSON, but it has too many values.
+        case size
+    }
+
     /// What is wrong there.
     var what: String
     package var line: Int
     /// Bytes into the line, from 1.
     var column: Int
+    package var kind: Kind = .syntax
+
+    /// What to say of the document, such as "is not JSON".
+    package var verdict: String {
+        switch kind {
+        case .syntax: "is not JSON"
+        case .structure: "is refused"
+        case .size: "is too large"
+        }
+    }
 
     package var description: String { "line \(line), column \(column): \(what)" }
 }
@@ -52,10 +71,11 @@ package struct JSONReader {
         self.bytes = bytes
     }
 
-    private func failure(_ what: String, at place: Int? = nil) -> JSONFailure {
+    private func failure(_ what: String, at place: Int? = nil, kind: JSONFailure.Kind = .syntax) -> JSONFailure {
         let before = bytes[..<min(place ?? position, bytes.count)]
         let start = before.lastIndex(of: 0x0a).map { $0 + 1 } ?? 0
-        return JSONFailure(what: what, line: 1 + before.count { $0 == 0x0a }, column: 1 + before.count - start)
+        return JSONFailure(
+            what: what, line: 1 + before.count { $0 == 0x0a }, column: 1 + before.count - start, kind: kind)
     }
 
     private var next: UInt8? { position < bytes.count ? bytes[position] : nil }
@@ -72,7 +92,7 @@ package struct JSONReader {
 
     private mutating func value() throws(JSONFailure) -> JSONValue {
         valueCount += 1
-        guard valueCount <= valuesMax else { throw failure("it has more than \(valuesMax) values") }
+        guard valueCount <= valuesMax else { throw failure("it has more than \(valuesMax) values", kind: .size) }
         switch next {
         case UInt8(ascii: "{"): return .object(try object())
         case UInt8(ascii: "["): return .array(try list())
@@ -96,7 +116,7 @@ package struct JSONReader {
     private mutating func enter() throws(JSONFailure) {
         depth += 1
         guard depth <= Self.depthMax else {
-            throw failure("more than \(Self.depthMax) objects and lists within each other")
+            throw failure("more than \(Self.depthMax) objects and lists within each other", kind: .structure)
         }
         position += 1
         skipBlanks()
@@ -112,10 +132,10 @@ package struct JSONReader {
             guard next == UInt8(ascii: "\"") else { throw failure("a name in quotes is expected here") }
             let name = String(decoding: try string(), as: UTF8.self)
             guard !fields.contains(where: { $0.name == name }) else {
-                throw failure("the name \"\(JSONValue.shortened(name))\" appears twice", at: start)
+                throw failure("the name \"\(JSONValue.shortened(name))\" appears twice", at: start, kind: .structure)
             }
             guard fields.count < Self.fieldsMax else {
-                throw failure("an object has more than \(Self.fieldsMax) names", at: start)
+                throw failure("an object has more than \(Self.fieldsMax) names", at: start, kind: .structure)
             }
             skipBlanks()
             guard take(UInt8(ascii: ":")) else { throw failure("':' is expected here") }

@@ -100,7 +100,8 @@ struct KeyspaceRoutes: Sendable {
             request.uri.query, known: KeyRoute.sessionNames + FieldNames.consistency)
         let transaction: KeyTransaction = try TransactionBody.transaction(
             await HTTPBody(
-                of: request, context, known: TransactionBody.names, example: TransactionBody.example, beside: query))
+                of: request, context, known: TransactionBody.names, example: TransactionBody.example, beside: query,
+                valuesMax: TransactionBody.valuesMax))
         let answer: KeyspaceAnswer = try await perform(.transaction(transaction), query, context)
         guard case .transaction(let succeeded, let results) = answer.outcome else { throw HTTPProblem.unexpectedAnswer }
         var body: JSONText = JSONText(success: answer)
