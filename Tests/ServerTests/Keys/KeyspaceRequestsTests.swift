@@ -367,6 +367,18 @@ extension FakeUsers {
         #expect(streams.unsent == 0)
     }
 
+    @Test(arguments: [1, 4_000]) func manyWatchersOfOneKeyAreServedInTurns(valueBytes: Int) throws {
+        let streams = Streams(unsentBytesMax: WatchOutput.unsentBytesMax)
+        defer { streams.finish() }
+        let sockets = try (0..<300).map { _ in try streams.open("a/", reads: true) }
+        streams.desk.store.change("a/1", at: 1, valueBytes: valueBytes)
+        streams.desk.loop.run()
+        #expect(sockets.count { !$0.ids.isEmpty } == WatchOutput.turnWritesMax)
+        streams.desk.store.change("a/1", at: 2)
+        streams.desk.loop.advanceTime(by: .seconds(1))
+        #expect(sockets.count { $0.ids == ["1", "2"] } == sockets.count)
+    }
+
     @Test func requestsCountAgainstTheRates() async throws {
         var settings = AccessSettings(mode: .require)
         settings.userRate.requests = 2

@@ -1,12 +1,14 @@
 // Bounds what watches have encoded and not yet sent, and what an event loop does for them in one go. A stream has one
-// write under way. A small one is always allowed. A large one needs room in the node's budget; without it, the stream
-// gives its events back and waits in line as a mere cursor. While the budget is spent, slow readers are cut.
+// write under way. A small one only waits for its turn. A large one needs room in the node's budget; without it, the
+// stream gives its events back and waits in line as a mere cursor. While the budget is spent, slow readers are cut.
+//
+// NIO reads its sockets only when no task is due. So a turn must never begin before a whole pause without writes.
 import FrontEndKit
 import KeyValue
 import NIOCore
 import Synchronization
 
-/// The large writes of the watches of one event loop.
+/// The writes of the watches of one event loop.
 final class WatchOutput {
     /// The unsent bytes of all loops. Each loop may exceed the limit by one batch, so that none is shut out.
     final class Budget: Sendable {
@@ -23,9 +25,15 @@ final class WatchOutput {
     static let smallBytesMax: Int = 4096
     /// After this many bytes, the loop does other work for ``turnPause``.
     static let turnBytesMax: Int = 4 * 1024 * 1024
+    /// The same after this many small writes, or this many large ones.
+    static let turnWritesMax: Int = 128
     /// The seconds that a large write may take while the budget is spent.
     static let holdSecondsMax: Int = 5
-    private static let turnPause: TimeAmount = .milliseconds(1)
+    private static let turnPause: TimeAmount = .microseconds(100)
+    /// How long the line waits for the streams that it has called, before it calls more.
+    private static let callTimeMax: TimeAmount = .milliseconds(20)
+    /// Encoding an event counts in a turn like writing this many bytes.
+    private static let encodingBytes: Int = 1024
     /// How often the line looks for room, which any loop may make.
     private static let roomPause: TimeAmount = .milliseconds(10)
     /// About the text of an event without its key and values.
@@ -43,9 +51,16 @@ final class WatchOutput {
     private var writes: [ObjectIdentifier: Write] = [:]
     /// Each stream at most once.
     private var line: CircularBuffer<(stream: WatchStream, bytes: Int)> = CircularBuffer()
-    /// The latest text, for other streams with the same events.
-    private var latest: (events: [KeyEvent], text: ByteBuffer)?
+    /// The streams that were called and have yet to fetch their events, and how long they are waited for.
+    private var called: (count: Int, until: NIODeadline) = (0, .distantPast)
+    /// Small writes that wait for a turn. A stream has at most one, and its last event.
+    private var postponed: CircularBuffer<() -> Void> = CircularBuffer()
+    private var largeText: SharedText = SharedText()
+    private var smallText: SharedText = SharedText()
     private var turnBytes: Int = 0
+    private var turnSmallWrites: Int = 0
+    /// Whether a write was made since the timer of turns last fired.
+    private var hasWritten: Bool = false
     private var isTurnDue: Bool = false
     private var sweeps: Int = 0
     private var isSweepDue: Bool = false
@@ -66,6 +81,30 @@ final class WatchOutput {
         return events.count
     }
 
+    /// Runs a small write, now or in a later turn. Writes keep their order.
+    func inTurn(_ write: @escaping () -> Void) {
+        guard turnSmallWrites < Self.turnWritesMax, postponed.isEmpty else { return postponed.append(write) }
+        run(write)
+    }
+
+    private func run(_ write: () -> Void) {
+        turnSmallWrites += 1
+        hasWritten = true
+        write()
+        if turnSmallWrites >= Self.turnWritesMax { scheduleTurn(in: Self.turnPause) }
+    }
+
+    /// The text of a batch that needs no room.
+    func encodeSmall(_ batch: WatchBatch, as text: inout WatchText) -> ByteBuffer {
+        smallText.encode(batch, as: &text).bytes
+    }
+
+    /// Notes that a stream that was called has its events again.
+    func finishCall() { called.count = max(0, called.count - 1) }
+
+    /// What a large write counts in a turn.
+    private static func cost(ofBytes bytes: Int) -> Int { max(bytes, turnBytesMax / turnWritesMax) }
+
     private var hasRoom: Bool { writes.isEmpty || !budget.isSpent }
 
     /// The text of a large batch, which takes room until ``finishWrite(of:)``; nil if the stream may not write it yet.
@@ -74,10 +113,11 @@ final class WatchOutput {
         of batch: WatchBatch, as text: inout WatchText, by stream: WatchStream, wasCalled: Bool
     ) -> ByteBuffer? {
         guard hasRoom, turnBytes < Self.turnBytesMax, wasCalled || line.isEmpty else { return nil }
-        let bytes: ByteBuffer = encode(batch, as: &text)
+        let (bytes, isNew) = largeText.encode(batch, as: &text)
         writes[ObjectIdentifier(stream)] = Write(stream: stream, bytes: bytes.capacity, begun: sweeps)
         budget.unsent.add(bytes.capacity, ordering: .relaxed)
-        turnBytes += bytes.readableBytes
+        turnBytes += Self.cost(ofBytes: bytes.readableBytes + (isNew ? batch.events.count * Self.encodingBytes : 0))
+        hasWritten = true
         scheduleTurn(in: Self.turnPause)
         scheduleSweep()
         return bytes
@@ -100,17 +140,6 @@ final class WatchOutput {
         scheduleTurn(in: Self.turnPause)
     }
 
-    private func encode(_ batch: WatchBatch, as text: inout WatchText) -> ByteBuffer {
-        guard text.isBetweenRevisions else { return text.events(of: batch) }
-        if let latest, latest.events == batch.events {
-            text.pass(batch)
-            return latest.text
-        }
-        let bytes: ByteBuffer = text.events(of: batch)
-        latest = (events: batch.events, text: bytes)
-        return bytes
-    }
-
     private func scheduleTurn(in pause: TimeAmount) {
         guard !isTurnDue else { return }
         isTurnDue = true
@@ -119,13 +148,23 @@ final class WatchOutput {
 
     private func turn() {
         isTurnDue = false
-        turnBytes = 0
-        if line.isEmpty { latest = nil }
-        var called: Int = 0
-        while hasRoom, called < Self.turnBytesMax, let first = line.popFirst() {
-            if first.stream.resume() { called += first.bytes }
+        guard !exchange(&hasWritten, with: false) else { return scheduleTurn(in: Self.turnPause) }
+        (turnBytes, turnSmallWrites) = (0, 0)
+        while turnSmallWrites < Self.turnWritesMax, let write = postponed.popFirst() { run(write) }
+        if called.count == 0 || loop.now >= called.until { callStreams() }
+        guard !line.isEmpty || called.count > 0 else { return largeText = SharedText() }
+        scheduleTurn(in: hasRoom ? Self.turnPause : Self.roomPause)
+    }
+
+    /// Calls as many streams from the line as can write in one turn.
+    private func callStreams() {
+        called = (0, loop.now + Self.callTimeMax)
+        var bytes = 0
+        while hasRoom, bytes < Self.turnBytesMax, let first = line.popFirst() {
+            guard first.stream.resume() else { continue }
+            called.count += 1
+            bytes += Self.cost(ofBytes: first.bytes)
         }
-        if !line.isEmpty || latest != nil { scheduleTurn(in: hasRoom ? Self.turnPause : Self.roomPause) }
     }
 
     private func scheduleSweep() {
@@ -142,5 +181,21 @@ final class WatchOutput {
             for write in overdue { write.stream.cut() }
         }
         if !writes.isEmpty { scheduleSweep() }
+    }
+}
+
+/// The latest text, for other streams with the same events.
+private struct SharedText {
+    private var latest: (events: [KeyEvent], bytes: ByteBuffer)?
+
+    mutating func encode(_ batch: WatchBatch, as text: inout WatchText) -> (bytes: ByteBuffer, isNew: Bool) {
+        guard text.isBetweenRevisions else { return (text.events(of: batch), true) }
+        if let latest, latest.events == batch.events {
+            text.pass(batch)
+            return (latest.bytes, false)
+        }
+        let bytes = text.events(of: batch)
+        latest = (batch.events, bytes)
+        return (bytes, true)
     }
 }

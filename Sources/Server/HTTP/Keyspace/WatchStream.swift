@@ -156,7 +156,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed = event { context.close(promise: nil) }
-        if event is ChannelShouldQuiesceEvent { end(Self.stopping, within: Self.stopTimeMax) }
+        if event is ChannelShouldQuiesceEvent { endNow(Self.stopping, within: Self.stopTimeMax) }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -220,17 +220,25 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     /// Writes a batch. Without room, it writes the small events at its start, if any, and gives the others back.
     private func deliver(_ batch: WatchBatch) {
         let isFirst: Bool = exchange(&wasCalled, with: false)
+        if isFirst { output?.finishCall() }
         let small: Int = WatchOutput.smallCount(of: batch.events)
-        if small == batch.events.count { return sendAndPull(text.events(of: batch)) }
+        if small == batch.events.count { return sendInTurn(batch) }
         if let events: ByteBuffer = output?.beginWrite(of: batch, as: &text, by: self, wasCalled: isFirst) {
             return sendAndPull(events)
         }
         let rest: UInt64 = batch.events[small].record.modRevision
         watch.rewind(to: rest)
         if small > 0 {
-            sendAndPull(text.events(of: WatchBatch(events: Array(batch.events[..<small]), revision: rest - 1)))
+            sendInTurn(WatchBatch(events: Array(batch.events[..<small]), revision: rest - 1))
         } else {
             output?.enqueue(self, for: batch.events, wasCalled: isFirst)
+        }
+    }
+
+    private func sendInTurn(_ small: WatchBatch) {
+        output?.inTurn { [self] in
+            guard context != nil, !isEnded, let output else { return }
+            sendAndPull(output.encodeSmall(small, as: &text))
         }
     }
 
@@ -253,9 +261,17 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
 
     private func send(_ bytes: ByteBuffer) { context?.writeAndFlush(wrapOutboundOut(.byteBuffer(bytes)), promise: nil) }
 
-    private func end(_ problem: HTTPProblem, within time: TimeAmount = HTTPConnectionHandler.flushTimeMax) {
-        close(after: time)
-        guard let context, !isEnded else { return }
+    /// Many streams may end for one reason, so the last event waits for its turn too.
+    func end(_ problem: HTTPProblem) {
+        output?.inTurn { [self] in
+            if !isEnded { endNow(problem, within: HTTPConnectionHandler.flushTimeMax) }
+        }
+    }
+
+    private func endNow(_ problem: HTTPProblem, within time: TimeAmount) {
+        // Most streams close at once. They get no timer, because cancelling one searches all timers of the loop.
+        defer { if self.context?.channel.isActive == true { close(after: time) } }
+        guard let context = self.context, !isEnded else { return }
         isEnded = true
         watch.close()
         context.writeAndFlush(wrapOutboundOut(.byteBuffer(WatchText.end(problem)))).assumeIsolated().whenComplete { _ in
