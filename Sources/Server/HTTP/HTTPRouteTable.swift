@@ -27,6 +27,7 @@ package enum HTTPAccess: Sendable {
 package struct HTTPRouteTable {
     /// Methods of one path, who may use them, and their handler.
     package typealias Route = (methods: [HTTPRequest.Method], access: HTTPAccess, answer: HTTPRoutes.Answer)
+    typealias Recovery = @Sendable (any Error, Request, HTTPRequestContext) -> Response?
 
     /// The standard methods (RFC 9110, RFC 5789). A path answers 405 to those that it doesn't support.
     static let methods: [HTTPRequest.Method] = [
@@ -49,14 +50,15 @@ package struct HTTPRouteTable {
     }
 
     /// The same for a path whose requests count as different operations, or that has its own rules.
+    /// - Parameter recover: may turn a failure into another answer, after it was counted.
     func add(
         _ path: RouterPath, counting operation: @escaping @Sendable (Request) -> OperationMetrics,
-        headers: HeaderRules = HeaderRules(), _ routes: [Route]
+        headers: HeaderRules = HeaderRules(), recover: Recovery? = nil, _ routes: [Route]
     ) {
         for route in routes {
-            for method in route.methods {
-                router.on(path, method: method) { [authenticator] request, context in
-                    try await operation(request).observe(request) {
+            let answer: HTTPRoutes.Answer = { [authenticator] request, context in
+                do {
+                    return try await operation(request).observe(request) {
                         var context = context
                         context.caller = try await authenticator.admit(request, context, to: route.access)
                         if let problem = headers.problem(of: request.head) { throw problem }
@@ -68,8 +70,12 @@ package struct HTTPRouteTable {
                             throw HTTPProblem(error)
                         }
                     }
+                } catch {
+                    guard let response = recover?(error, request, context) else { throw error }
+                    return response
                 }
             }
+            for method in route.methods { router.on(path, method: method, use: answer) }
         }
         let allowed = routes.flatMap(\.methods)
         let names = allowed.map(\.rawValue).joined(separator: ", ")

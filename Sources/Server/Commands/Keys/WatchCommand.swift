@@ -52,6 +52,8 @@ package struct WatchCommand: AsyncParsableCommand {
         /// Nil until a stream has begun.
         var eventID: String?
         var eventsLeft: UInt64
+        /// Whether the current stream had an event before its end.
+        var hasBegun: Bool = false
     }
 
     /// Why a stream has ended.
@@ -111,6 +113,7 @@ package struct WatchCommand: AsyncParsableCommand {
             return (start, isPassing ? .interrupted(error, hadBegun: false) : .failed(error))
         }
         var progress: Progress = start
+        progress.hasBegun = false
         var parser: EventStreamParser = EventStreamParser()
         var chunks: HTTPClientResponse.Body.AsyncIterator = response.body.makeAsyncIterator()
         while let chunk: ByteBuffer = try? await chunks.next() {
@@ -130,8 +133,10 @@ package struct WatchCommand: AsyncParsableCommand {
         guard let document: KeyDocument = KeyDocument(event.data) else { return .failed(call.unreadable) }
         if event.name == "end" {
             let error: CommandError = .failed("\(call.address): \(document.text("error") ?? "the watch has ended")")
-            return document.text("code") == "unavailable" ? .interrupted(error, hadBegun: true) : .failed(error)
+            let isPassing = document.text("code") == "unavailable"
+            return isPassing ? .interrupted(error, hadBegun: progress.hasBegun) : .failed(error)
         }
+        progress.hasBegun = true
         progress.eventID = event.id ?? progress.eventID
         guard event.name == "put" || event.name == "delete" else { return nil }
         progress.eventsLeft -= 1

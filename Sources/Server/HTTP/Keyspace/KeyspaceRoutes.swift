@@ -36,7 +36,9 @@ struct KeyspaceRoutes: Sendable {
                 [([.get, .head], reader, read), ([.put], writer, put), ([.delete], writer, delete)])
         }
         for path in [Self.watchPath, "/v1/watch/**"] {
-            table.add(RouterPath(path), operations.watch, [([.get], reader, watch)])
+            table.add(
+                RouterPath(path), counting: { _ in operations.watch }, recover: Self.endResumedWatch,
+                [([.get], reader, watch)])
         }
         table.add("/v1/txn", operations.transaction, [([.post], .authenticated, transact)])
         table.add("/v1/compact", operations.history, [([.post], .authenticated, compact)])
@@ -143,6 +145,25 @@ struct KeyspaceRoutes: Sendable {
         return try await WatchStream.takeOver(
             context.channel, for: watch, from: start ?? WatchText.Start(revision: watch.revision &+ 1),
             following: consistency == .stale ? nil : node, countedIn: streams)
+    }
+
+    /// A browser's EventSource gives up for good after any status but 200. So a watch that resumes learns of a passing
+    /// failure from an `end` event.
+    private static func endResumedWatch(
+        after error: any Error, _ request: Request, _ context: HTTPRequestContext
+    ) -> Response? {
+        guard request.headers[lastEventID]?.isEmpty == false,
+            var problem = error as? HTTPProblem ?? (error as? AccessRefusal).map({ HTTPProblem($0) }),
+            problem.status.kind == .serverError || problem.status == .tooManyRequests
+        else { return nil }
+        problem.code = "unavailable"
+        var headers = problem.response(from: request, context: context).headers
+        headers[.contentLength] = nil
+        headers[.contentType] = "text/event-stream"
+        headers[.cacheControl] = "no-store"
+        // A load balancer can give a new connection to another node.
+        headers[.connection] = "close"
+        return Response(status: .ok, headers: headers, body: ResponseBody(byteBuffer: WatchText.end(problem)))
     }
 
     private static let lastEventID: HTTPField.Name = HTTPField.Name("Last-Event-ID")!

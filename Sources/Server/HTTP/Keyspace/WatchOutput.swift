@@ -46,6 +46,7 @@ final class WatchOutput {
         let begun: Int
     }
 
+    let leader: LeaderMonitor
     private let budget: Budget
     private let loop: any EventLoop
     private var writes: [ObjectIdentifier: Write] = [:]
@@ -68,6 +69,7 @@ final class WatchOutput {
     init(budget: Budget, on loop: any EventLoop) {
         self.budget = budget
         self.loop = loop
+        leader = LeaderMonitor(on: loop)
     }
 
     /// The number of a batch's first events that are whole revisions and need no room.

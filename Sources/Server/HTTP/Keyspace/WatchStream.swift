@@ -130,6 +130,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         output = count.output(on: context.eventLoop)
+        if let node { output?.leader.add(self, of: node) }
         count.value.add(1, ordering: .relaxed)
         send(Self.head)
         send(text.position(named: "ready"))
@@ -140,6 +141,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
+        output?.leader.remove(self)
         count.value.subtract(1, ordering: .relaxed)
         deadline?.cancel()
         watch.close()
@@ -206,9 +208,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
         guard context != nil, !isEnded else { return }
         switch result {
         case .success(let batch?):
-            if batch.events.isEmpty, let node, node.status().leader == nil {
-                return end(HTTPProblem(status: .serviceUnavailable, sentence: "this node knows no leader; use another"))
-            }
+            if batch.events.isEmpty, let node, node.status().leader == nil { return end(LeaderMonitor.noLeader) }
             deliver(batch)
         case .success(nil): end(Self.stopping)
         case .failure(let reason as WatchEnd): end(HTTPProblem(reason))
