@@ -40,6 +40,8 @@ package struct EtcdNode: EtcdNodeSource {
             members: gate.directory.cluster?.membership.members
                 ?? gate.directory.view.members.map { ClusterMember($0) })
         (status.commitIndex, status.problem, status.lacksRoom) = (node.commitIndex, node.problem, node.disk != .enough)
+        status.hasKeys = ["Follower", "Candidate", "Leader"].contains(node.state)
+        status.hasCaughtUp = node.lag == nil
         let services: NodeRuntime.Services? = gate.current
         status.appliedIndex = services?.statuses.status(of: .keyValue)?.appliedIndex ?? 0
         if let store = services?.store {

@@ -36,6 +36,7 @@ package final class GatewayCalls {
     /// The longest answer to a Range. It is turned into JSON on the event loop, in one go.
     static let rangeBytesMax: Int = 32 * 1024 * 1024
     private static let prefixes: [String] = ["/v3/", "/v3beta/"]
+    private static let probes: [Substring] = ["/version", "/health", "/readyz", "/livez"]
     private static let metadataPrefix: String = "grpc-metadata-"
 
     private let service: EtcdService
@@ -80,9 +81,9 @@ package final class GatewayCalls {
     /// Begins a request, or answers it at once.
     package func begin(_ request: HTTPRequest) {
         let path: Substring = Self.path(of: request.path ?? "")
-        if path == "/version" || path == "/health" { return answerProbe(path, by: request.method) }
+        if Self.probes.contains(path) { return answerProbe(path, request) }
         guard let prefix: String = Self.prefixes.first(where: { path.hasPrefix($0) }) else {
-            let sentence: String = "this port has only etcd's /v3/, /version and /health; use the node's --http port"
+            let sentence: String = "this port has only etcd's /v3/, /version and probes; use the node's --http port"
             return refuse(RPCError(code: .notFound, message: sentence), as: .misdirectedRequest)
         }
         guard let route: GatewayRoute = GatewayRoute.named(path.dropFirst(prefix.count)) else {
@@ -187,23 +188,37 @@ package final class GatewayCalls {
 
     // MARK: Answers
 
-    private func answerProbe(_ path: Substring, by method: HTTPRequest.Method) {
-        guard method == .get || method == .head else {
+    private func answerProbe(_ path: Substring, _ request: HTTPRequest) {
+        guard request.method == .get || request.method == .head else {
             let failure: RPCError = RPCError(code: .unimplemented, message: "Method Not Allowed; use GET")
             return answer(.methodNotAllowed, failure.gatewayBody, [.allow: "GET, HEAD"])
         }
+        let isGood = passesProbe(path, query: (request.path ?? "").dropFirst(path.count + 1).split(separator: "&"))
+        // Anybody may ask, so the node's own reason, which names nodes and groups, is left out.
+        let reason = "the node does not serve; see its status"
+        if path == "/readyz" || path == "/livez" {
+            let line = ByteBuffer(string: isGood ? "ok\n" : reason + "\n")
+            return answer(isGood ? .ok : .serviceUnavailable, line, [.contentType: "text/plain; charset=utf-8"])
+        }
         var text: JSONText = JSONText()
-        var isGood: Bool = true
         if path == "/version" {
             text.write("etcdserver", EtcdService.version)
             text.write("etcdcluster", EtcdService.clusterVersion)
         } else {
-            // Anybody may ask, so the node's own reason, which names nodes and groups, is left out.
-            isGood = service.node.etcdStatus().problem == nil
             text.write("health", String(isGood))
-            text.write("reason", isGood ? "" : "the node does not serve; see its status")
+            text.write("reason", isGood ? "" : reason)
         }
         answer(isGood ? .ok : .serviceUnavailable, text.finished())
+    }
+
+    /// A probe that asks for no quorum must not get a node restarted that only waits for its peers.
+    private func passesProbe(_ path: Substring, query: [Substring]) -> Bool {
+        guard path == "/health" || path == "/readyz" else { return true }
+        let status = service.node.etcdStatus()
+        if query.contains(path == "/health" ? "serializable=true" : "exclude=linearizable_read") {
+            return status.hasKeys
+        }
+        return status.problem == nil && (path == "/health" || status.hasCaughtUp)
     }
 
     private func refuse(_ failure: RPCError, as status: HTTPResponse.Status? = nil) {
@@ -212,7 +227,7 @@ package final class GatewayCalls {
 
     private func answer(_ status: HTTPResponse.Status, _ body: ByteBuffer, _ fields: HTTPFields = [:]) {
         var fields: HTTPFields = fields
-        fields[.contentType] = "application/json"
+        fields[.contentType] = fields[.contentType] ?? "application/json"
         fields[.contentLength] = String(body.readableBytes)
         connection?.write(.head(HTTPResponse(status: status, headerFields: fields)))
         connection?.write(.body(body))

@@ -35,6 +35,10 @@ package struct EtcdNodeStatus: Hashable, Sendable {
     package var lacksRoom: Bool = false
     /// Why the node can't serve; nil if it can.
     package var problem: String?
+    /// Whether the node's own replica of the keys is in service, with or without a leader.
+    package var hasKeys: Bool = true
+    /// Whether the node has caught up after its start.
+    package var hasCaughtUp: Bool = true
 
     package init(members: [ClusterMember]) { self.members = members }
 }
