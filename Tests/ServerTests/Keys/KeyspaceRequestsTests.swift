@@ -180,13 +180,13 @@ private final class Streams {
 
     var unsent: Int { count.budget.unsent.load(ordering: .relaxed) }
 
-    func open(_ prefix: String, reads: Bool) throws -> WatchSocket {
+    func open(_ prefix: String, reads: Bool, following node: FakeNode? = nil) throws -> WatchSocket {
         let socket = WatchSocket(reads: reads)
         let watch = try desk.watch(.prefix(bytes(prefix)), .unchecked)
         let channel = EmbeddedChannel(loop: desk.loop)
         try channel.pipeline.syncOperations.addHandler(socket)
         try channel.pipeline.syncOperations.addHandler(
-            WatchStream(watch, from: WatchText.Start(revision: 1), node: nil, count: count))
+            WatchStream(watch, from: WatchText.Start(revision: 1), node: node, count: count))
         channels.append(channel)
         return socket
     }
@@ -377,6 +377,20 @@ extension FakeUsers {
         streams.desk.store.change("a/1", at: 2)
         streams.desk.loop.advanceTime(by: .seconds(1))
         #expect(sockets.count { $0.ids == ["1", "2"] } == sockets.count)
+    }
+
+    @Test func watchesOutlastAnElectionAndEndWithoutALeader() throws {
+        let (streams, node) = (Streams(unsentBytesMax: WatchOutput.unsentBytesMax), FakeNode())
+        defer { streams.finish() }
+        let sockets = try (0..<200).map { _ in try streams.open("a/", reads: true, following: node) }
+        let stale = try streams.open("a/", reads: true)
+        for (hasLeader, seconds) in [(false, 2), (true, 3), (false, 2)] as [(Bool, Int64)] {
+            node.change { $0.leader = hasLeader ? FakeNode.leading.leader : nil }
+            streams.desk.loop.advanceTime(by: .seconds(seconds))
+        }
+        #expect(sockets.count { $0.isClosed } == 0)
+        streams.desk.loop.advanceTime(by: .milliseconds(1_100))
+        #expect(sockets.count { $0.isClosed } == sockets.count && !stale.isClosed)
     }
 
     @Test func requestsCountAgainstTheRates() async throws {
