@@ -171,6 +171,10 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
 
     /// Answers a parse error in a head. An error in a body goes to the route, which is waiting for that body.
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // After a parse error, the decoder hands all further input on as errors.
+        if case ByteToMessageDecoderError.dataReceivedInErrorState(_, let bytes) = error {
+            return drop(.body(bytes), context)
+        }
         guard let error = error as? HTTPParserError else { return context.fireErrorCaught(error) }
         guard case .open = phase else { return }
         guard !isReading else { return context.fireErrorCaught(error) }

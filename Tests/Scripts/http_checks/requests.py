@@ -59,7 +59,7 @@ def last_requests(part: Part, node: Node) -> None:
                 (request("GET /version", "Connection: upgrade, close", "Upgrade: h2c"), (200,)),
                 (request("PUT /v1/kv/k", "Transfer-Encoding: gzip, chunked") + chunks, (501,)),
                 (request("PUT /v1/kv/k", "Transfer-Encoding: gzip", "Transfer-Encoding: chunked") + chunks, (501,)),
-                (request("GET /version", "Blank:" + " " * 500_000 + "x"), (431,))]:
+                (request("GET /version", "Blank:" + " " * 4_000_000 + "x"), (431,))]:
             with Connection(node, listener) as connection:
                 answer = connection.ask(text + request("GET /version"))
                 is_last = answer.headers.get("Connection") == "close" and connection.rest() == ""
