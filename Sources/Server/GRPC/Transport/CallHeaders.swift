@@ -95,10 +95,11 @@ extension HeaderBlock {
 }
 
 extension Metadata {
-    /// The value of a `-bin` field stays in Base64; `Metadata` decodes it on request.
+    /// The value of a `-bin` field stays in Base64; `Metadata` decodes it on request. The deadline is left out, because
+    /// ``CallState`` keeps it.
     init(_ headers: HeaderBlock) {
         self.init()
-        headers.forEach { name, value in addString(value.text, forKey: name.text) }
+        headers.forEach { name, value in if !name.equals("grpc-timeout") { addString(value.text, forKey: name.text) } }
     }
 }
 

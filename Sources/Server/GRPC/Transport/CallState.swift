@@ -14,6 +14,7 @@ struct CallState {
     var key: KeyCall?
     var etcd: EtcdInput?
     var service: ServiceCall?
+    private var serviceDeadline: Scheduled<Void>?
 
     /// What the stream holds of the node's budgets.
     private var answerShare: AnyObject?
@@ -43,6 +44,18 @@ struct CallState {
     mutating func begin(_ method: EtcdMethod, _ input: EtcdInput) { (route, etcd) = (.etcd(method), input) }
 
     mutating func begin(_ call: ServiceCall) { service = call }
+
+    /// Keeps the client's deadline in place of grpc-swift, whose timer is a sleeping task. Such a task stays in memory
+    /// until its time is over, even if it is cancelled.
+    mutating func cancelService(afterNanoseconds timeout: UInt64, on loop: any EventLoop) {
+        guard let service, timeout < UInt64(Int64.max / 2) else { return }
+        serviceDeadline = loop.scheduleTask(in: .nanoseconds(Int64(timeout))) { service.cancel() }
+    }
+
+    mutating func closeService() {
+        serviceDeadline.take()?.cancel()
+        service.take()?.close()
+    }
 
     mutating func noteKeyCaller(_ caller: Caller) { key?.caller = caller }
 

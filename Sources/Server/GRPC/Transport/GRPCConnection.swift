@@ -175,7 +175,9 @@ extension GRPCConnection: HTTP2SessionDelegate {
                 if isDraining { etcd?.drain() }
             }
             etcd?.begin(method, EtcdHeaders(headers, call), on: stream)
-        default: beginServiceCall(headers, on: stream)
+        default:
+            beginServiceCall(headers, on: stream)
+            if let timeout = call.timeout { stream.call.cancelService(afterNanoseconds: timeout, on: loop) }
         }
     }
 
@@ -297,7 +299,7 @@ extension GRPCConnection {
         switch stream.call.route {
         case .key: keys?.endCall(of: stream)
         case .etcd: etcd?.endCall(of: stream)
-        case .service: stream.call.service.take()?.close()
+        case .service: stream.call.closeService()
         }
     }
 }
