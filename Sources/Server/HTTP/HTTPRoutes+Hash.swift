@@ -4,6 +4,7 @@
 // may be further. `applied` in the answer is the index that was hashed.
 package import Cluster
 import FrontEndKit
+import HTTPTypes
 import Hummingbird
 import ServerConfig
 import StrataNode
@@ -17,7 +18,15 @@ extension HTTPRoutes {
         }
         let index = try parameters.number("index")
         let from = try parameters.number("from")
-        let found = try await hash(request, group, index, from)
+        // Hummingbird closes a connection whose input a route has watched, and does not tell the client.
+        let found: GroupStateHash
+        do {
+            found = try await hash(request, group, index, from)
+        } catch let error as RequestError {
+            var problem = HTTPProblem(error)
+            problem.headers[.connection] = "close"
+            throw problem
+        }
         var body = JSONText()
         body.write("group", group == .keyValue ? "kv" : "\(group)")
         body.write("applied", found.applied)
@@ -28,7 +37,9 @@ extension HTTPRoutes {
         } else {
             body.write("first", found.first)
         }
-        return .json(.ok, body.finished())
+        var response = Response.json(.ok, body.finished())
+        response.headers[.connection] = "close"
+        return response
     }
 
     /// Computes the hash. Cancels the computation if the client disconnects or the request times out.
