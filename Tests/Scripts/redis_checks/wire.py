@@ -1,5 +1,6 @@
 """A connection that keeps the type of each reply. Redis's libraries hide the differences between types."""
 import socket
+import ssl
 from typing import Any, NamedTuple
 
 from secured_cluster import HOST, WAIT_SECONDS, Failure
@@ -24,10 +25,17 @@ def shown(words: Command) -> str:
     return " ".join(repr(word)[2:-1] if word.isalnum() else repr(word)[1:] for word in words)[:200]
 
 
+def encoded(commands: list[Command]) -> bytes:
+    return b"".join(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+                    for words in commands)
+
+
 class Connection:
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, context: ssl.SSLContext | None = None) -> None:
         self._socket: socket.socket = socket.create_connection((HOST, port), WAIT_SECONDS)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if context:
+            self._socket = context.wrap_socket(self._socket, server_hostname=HOST)
         self._input = self._socket.makefile("rb")
 
     def __enter__(self) -> "Connection":
@@ -42,9 +50,7 @@ class Connection:
 
     def pipeline(self, commands: list[Command]) -> list[Reply]:
         """Sends all commands before it reads a reply."""
-        self._socket.sendall(b"".join(
-            b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
-            for words in commands))
+        self._socket.sendall(encoded(commands))
         return [self._read() for _ in commands]
 
     def _read(self) -> Reply:
