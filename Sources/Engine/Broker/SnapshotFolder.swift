@@ -18,6 +18,8 @@ public struct SnapshotFolder: Sendable {
     let fileName: String
     let fileSystem: any FileSystem
 
+    /// The controller's state is the largest of these files.
+    static let fileBytesMax: Int = ControllerSnapshot.bytesMax
     private static let incomingName = "incoming"
     private static let checkpointPrefix = "checkpoint-"
     private static func marker(_ path: String) -> String { "\(path)/install" }
@@ -47,7 +49,7 @@ public struct SnapshotFolder: Sendable {
     func received(_ manifest: SnapshotManifest) throws(SnapshotFailure) -> [UInt8]? {
         guard manifest.files.map(\.name) == [fileName] else { return nil }
         do throws(FileIOError) {
-            return try fileSystem.readFile("\(incoming)/\(fileName)")
+            return try fileSystem.readFile("\(incoming)/\(fileName)", bytesMax: Self.fileBytesMax)
         } catch {
             throw SnapshotFailure("\(error)")
         }
@@ -97,7 +99,7 @@ public struct SnapshotFolder: Sendable {
             let names = try fileSystem.list(folder)
             for name in names where name.hasPrefix(checkpointPrefix) { try fileSystem.removeTree("\(folder)/\(name)") }
             let path = marker(folder)
-            guard let bytes = try fileSystem.readFile(path) else {
+            guard let bytes = try fileSystem.readFile(path, bytesMax: fileBytesMax) else {
                 if names.contains(incomingName) { try fileSystem.removeTree("\(folder)/\(incomingName)") }
                 return nil
             }

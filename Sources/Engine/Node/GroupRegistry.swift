@@ -13,6 +13,8 @@ import Synchronization
 public final class GroupRegistry: Sendable {
     private static let magic = Array("SGR1".utf8)
     private static let stateSuffix = ".state"
+    /// The longest names of all partitions take under 3 MiB.
+    private static let fileBytesMax: Int = 16 << 20
 
     private let path: String
     private let fileSystem: any FileSystem
@@ -37,7 +39,7 @@ public final class GroupRegistry: Sendable {
         directory: String, mustExist: Bool, fileSystem: any FileSystem
     ) throws(NodeError) -> GroupRegistry {
         let path = path(in: directory)
-        if let bytes = try onDisk({ () throws(FileIOError) in try fileSystem.readFile(path) }) {
+        if let bytes = try onDisk({ () throws(FileIOError) in try fileSystem.readFile(path, bytesMax: fileBytesMax) }) {
             guard let names = decode(bytes) else { throw refusal(path, "is damaged", directory) }
             return GroupRegistry(path: path, fileSystem: fileSystem, names: names)
         }

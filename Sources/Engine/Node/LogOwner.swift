@@ -14,11 +14,15 @@ struct LogOwner {
     var group: GroupID
     var cluster: String
 
+    private static let bytesMax: Int = 4096
+
     private var line: String { "strata log of \(title) group \(group.rawValue) cluster \(cluster)\n" }
 
     /// Returns an error message if the folder's owner file names another group or cluster.
     func problem(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> String? {
-        guard let bytes = try fileSystem.readFile("\(folder)/\(Self.fileName)") else { return nil }
+        guard let bytes = try fileSystem.readFile("\(folder)/\(Self.fileName)", bytesMax: Self.bytesMax) else {
+            return nil
+        }
         let found = String(decoding: bytes, as: UTF8.self)
         guard found != line, found.hasPrefix("strata log of "), found.hasSuffix("\n") else { return nil }
         return "its folder \(folder) holds the \(found.dropFirst("strata ".count).dropLast()): put both where they "
@@ -27,7 +31,7 @@ struct LogOwner {
 
     /// Reads a folder's owner file; nil if it is missing or malformed.
     static func read(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> LogOwner? {
-        guard let bytes = try fileSystem.readFile("\(folder)/\(fileName)") else { return nil }
+        guard let bytes = try fileSystem.readFile("\(folder)/\(fileName)", bytesMax: bytesMax) else { return nil }
         let words = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).map(String.init)
         guard words.count == 8, words[..<3] == ["strata", "log", "of"], let group = UInt64(words[5]) else { return nil }
         return LogOwner(title: words[3], group: GroupID(rawValue: group), cluster: words[7])
@@ -37,7 +41,7 @@ struct LogOwner {
     func note(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         let path = "\(folder)/\(Self.fileName)"
         let bytes = Array(line.utf8)
-        guard try fileSystem.readFile(path) != bytes else { return }
+        guard try fileSystem.readFile(path, bytesMax: Self.bytesMax) != bytes else { return }
         let file = try fileSystem.open(path, .createOrOpen)
         try file.truncate(to: 0)
         try file.write(bytes: bytes, at: 0)

@@ -65,6 +65,8 @@ public final class StoreSnapshots: SnapshotStore {
     }
 
     private static let checkpointPrefix = "checkpoint-"
+    /// Holds a manifest of the most files that a snapshot can have.
+    private static let markerBytesMax: Int = 64 << 20
 
     /// Makes all applied entries durable in the store's files.
     public func flush() throws(SnapshotFailure) {
@@ -190,7 +192,7 @@ public final class StoreSnapshots: SnapshotStore {
                 try fileSystem.removeTree("\(directory)/\(name)")
             }
             let path = marker(directory, kind)
-            guard let bytes = try fileSystem.readFile(path) else { return nil }
+            guard let bytes = try fileSystem.readFile(path, bytesMax: markerBytesMax) else { return nil }
             guard let manifest = SnapshotManifest(fileBytes: bytes) else {
                 throw FileIOError(
                     operation: .read, path: path, reason: .other,

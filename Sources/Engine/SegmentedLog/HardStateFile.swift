@@ -126,19 +126,24 @@ public final class HardStateFile: Sendable {
     public static func read(
         path: String, fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> HardStateRecord? {
-        let bytes = try onDisk { () throws(FileIOError) in try fileSystem.readFile(path) }
+        let bytes = try onDisk { () throws(FileIOError) in try readSlots(path, fileSystem) }
         guard let bytes else { return nil }
         return try newest(of: bytes, path).slot.record
     }
 
     /// Whether the file was written by a version that keeps commit index and floor; false when it can't be read.
     public static func keepsFloor(path: String, fileSystem: any FileSystem) -> Bool {
-        guard let bytes = try? fileSystem.readFile(path) else { return false }
+        guard let bytes = try? readSlots(path, fileSystem) else { return false }
         for start in [0, slotBytes] where start + slotBytes <= bytes.count {
             let slot = Array(bytes[start..<start + slotBytes])
             if slot[4] >= 2, decode(slot) != nil { return true }
         }
         return false
+    }
+
+    private static func readSlots(_ path: String, _ fileSystem: any FileSystem) throws(FileIOError) -> [UInt8]? {
+        guard try fileSystem.exists(path) else { return nil }
+        return try fileSystem.open(path, .read).read(count: 2 * slotBytes, at: 0)
     }
 
     private static func newest(

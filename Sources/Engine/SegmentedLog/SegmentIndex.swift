@@ -83,6 +83,11 @@ extension SegmentIndex {
     private static let entryBytes = 24
     private static let footerBytes = 48
 
+    /// The size of an index that has an entry for each frame that fits the segment.
+    static func fileBytesMax(logBytes: UInt64) -> Int {
+        headerBytes + Int(clamping: logBytes) / FrameHeader.byteCount * entryBytes + footerBytes
+    }
+
     /// Encodes the index of a sealed segment that is `logBytes` long and ends at `end`.
     func encoded(logBytes: UInt64, end: LogEnd) -> [UInt8] {
         var bytes: [UInt8] = []

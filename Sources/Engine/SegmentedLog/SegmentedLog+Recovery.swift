@@ -177,7 +177,9 @@ struct LogOpening {
         _ stem: String, _ head: LogEnd, _ next: LogEnd?
     ) throws(SegmentedLogError) -> SegmentedLog.Segment {
         let (file, size) = try open(stem + ".log", .read)
-        let indexBytes = try onDisk { () throws(FileIOError) in try fileSystem.readFile(stem + ".index") }
+        let indexBytes = try onDisk { () throws(FileIOError) in
+            try fileSystem.readFile(stem + ".index", bytesMax: SegmentIndex.fileBytesMax(logBytes: size))
+        }
         if let indexBytes, let decoded = SegmentIndex.decode(indexBytes, head: head), decoded.logBytes == size,
             next == nil || decoded.end == next
         {

@@ -166,7 +166,9 @@ extension LogOpening {
     private func verifyIndex(
         _ segment: SegmentedLog.Segment, _ file: any File, _ size: UInt64, _ findings: inout [SegmentedLog.Finding]
     ) throws(SegmentedLogError) {
-        let bytes = try onDisk { () throws(FileIOError) in try fileSystem.readFile(segment.indexPath) }
+        let bytes = try onDisk { () throws(FileIOError) in
+            try fileSystem.readFile(segment.indexPath, bytesMax: SegmentIndex.fileBytesMax(logBytes: size))
+        }
         func note(_ message: String) {
             findings.append(
                 .init(severity: .rebuildable, path: segment.indexPath, offset: 0, message: message))

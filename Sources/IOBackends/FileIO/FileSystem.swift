@@ -221,11 +221,17 @@ extension FileSystem {
         try open(path, mode, .buffered)
     }
 
-    /// Reads a whole small file, or returns nil when it does not exist.
-    public func readFile(_ path: String) throws(FileIOError) -> [UInt8]? {
+    /// Reads a whole small file, or returns nil when it does not exist. The size is not checked.
+    public func readFile(_ path: String) throws(FileIOError) -> [UInt8]? { try readFile(path, bytesMax: .max) }
+
+    /// Reads a whole file of a format that has 1 to `bytesMax` bytes.
+    /// - Returns: nil if the file does not exist. A larger file is not read and comes back empty, so that the caller
+    ///   treats it like any other damaged file.
+    package func readFile(_ path: String, bytesMax: Int) throws(FileIOError) -> [UInt8]? {
         guard try exists(path) else { return nil }
         let file = try open(path, .read)
-        return try file.read(count: Int(try file.size()), at: 0)
+        let size = try file.size()
+        return size <= bytesMax ? try file.read(count: Int(size), at: 0) : []
     }
 
     /// Replaces a small file atomically and durably: temporary name, sync, rename, directory sync.

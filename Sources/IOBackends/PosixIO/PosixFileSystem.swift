@@ -50,12 +50,21 @@ public final class PosixFileSystem: FileSystem {
             case .createOrOpen: O_RDWR | O_CREAT
             }
         let flags = access | O_CLOEXEC | (caching == .direct ? directFlag : 0)
-        let descriptor = try retrying(.open, path) { Glibc.open(path, flags, 0o600) }
+        // Without O_NONBLOCK, a named pipe would hold a reader until somebody writes to it.
+        let opening = mode == .read ? flags | O_NONBLOCK : flags
+        let descriptor = try retrying(.open, path) { Glibc.open(path, opening, 0o600) }
         let file = PosixFile(descriptor: descriptor, path: path, isReadOnly: mode == .read, kernel: kernel)
         let status = try file.status(for: .open)
         guard status.st_mode & S_IFMT != S_IFDIR else {
             throw FileIOError(operation: .open, path: path, errno: EISDIR)
         }
+        guard mode == .read else { return file }
+        guard status.st_mode & S_IFMT == S_IFREG else {
+            throw FileIOError(
+                operation: .open, path: path, reason: .other, detail: "it is a pipe or a device; put a file there")
+        }
+        // With O_NONBLOCK, io_uring may refuse a read that needs the disk.
+        _ = try retrying(.open, path) { fcntl(descriptor, F_SETFL, flags) }
         return file
     }
 

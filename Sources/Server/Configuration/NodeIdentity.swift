@@ -11,6 +11,8 @@ import UserInput
 /// The content of `node/node.json`.
 package struct NodeIdentity: Codable, Hashable {
     package static let formatVersion = 2
+    /// Bounds `node.json` and `starts.json`. They grow by a few hundred bytes with each member there ever was.
+    static let fileBytesMax: Int = 4 << 20
     /// This format has neither `keepsRegistry` nor `checksum`.
     static let oldestFormatVersion = 1
 
@@ -137,7 +139,7 @@ package final class DataFolder: Sendable {
         } catch {
             throw ServerError.dataFolder(path, "\(error)")
         }
-        guard let bytes = try fileSystem.readFile(path + "/node/node.json") else {
+        guard let bytes = try fileSystem.readFile(path + "/node/node.json", bytesMax: NodeIdentity.fileBytesMax) else {
             if let left = try Self.traceOfAnotherIdentity(in: path, fileSystem) {
                 lock.release()
                 throw ServerError.dataFolder(
@@ -235,7 +237,7 @@ package final class DataFolder: Sendable {
 
     /// Reads `node/node.json` without locking the folder or creating the file.
     private static func storedIdentity(in path: String, _ fileSystem: any FileSystem) throws -> NodeIdentity {
-        guard let bytes = try fileSystem.readFile(path + "/node/node.json") else {
+        guard let bytes = try fileSystem.readFile(path + "/node/node.json", bytesMax: NodeIdentity.fileBytesMax) else {
             throw ServerError.dataFolder(
                 path,
                 "node/node.json is missing, so nothing says whether this node is alone; restore it from a backup")

@@ -50,7 +50,9 @@ package struct StartRecord: Sendable {
     {
         path = folder + "/node/starts.json"
         self.fileSystem = fileSystem
-        let found = try fileSystem.readFile(path).flatMap { try? JSONDecoder().decode(Content.self, from: Data($0)) }
+        let found = try fileSystem.readFile(path, bytesMax: NodeIdentity.fileBytesMax).flatMap {
+            try? JSONDecoder().decode(Content.self, from: Data($0))
+        }
         if let found, found.format > Self.formatVersion {
             throw ServerError.dataFolder(
                 folder,

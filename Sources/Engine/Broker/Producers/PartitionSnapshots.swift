@@ -119,7 +119,7 @@ public final class PartitionSnapshots: SnapshotStore {
 
     /// Returns the saved table, or an empty one if the file is missing or damaged.
     private func stored() -> ProducerTable {
-        let bytes = try? fileSystem.readFile(folder.file)
+        let bytes = try? fileSystem.readFile(folder.file, bytesMax: SnapshotFolder.fileBytesMax)
         return bytes.flatMap { ProducerTable(encoded: $0, for: group) } ?? ProducerTable()
     }
 

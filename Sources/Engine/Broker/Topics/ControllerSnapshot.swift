@@ -80,10 +80,8 @@ public struct ControllerSnapshot: Hashable, Sendable {
         let path = "\(log)/\(fileName)"
         let bytes: [UInt8]
         do throws(FileIOError) {
-            guard try fileSystem.exists(path) else { return nil }
-            let file = try fileSystem.open(path, .read)
-            // One byte more than a state can have is enough to refuse it.
-            bytes = try file.read(count: Int(min(try file.size(), UInt64(bytesMax) + 1)), at: 0)
+            guard let found = try fileSystem.readFile(path, bytesMax: bytesMax) else { return nil }
+            bytes = found
         } catch {
             throw .unreadable(error)
         }

@@ -125,7 +125,7 @@ public struct MembershipFile: Sendable {
     public func load() throws(SegmentedLogError) -> (index: LogIndex, membership: GroupMembership)? {
         let bytes: [UInt8]?
         do throws(FileIOError) {
-            bytes = try fileSystem.readFile(path)
+            bytes = try fileSystem.readFile(path, bytesMax: Self.entriesBytesMax)
         } catch {
             throw SegmentedLogError(.disk, "", path: path, cause: error)
         }

@@ -125,7 +125,7 @@ final class IncomingFiles: Sendable {
         var number = ByteWriter()
         number.write(manifest.checkpoint)
         try fileSystem.createDirectory(folder)
-        if try fileSystem.readFile(origin) != number.bytes {
+        if try fileSystem.readFile(origin, bytesMax: number.bytes.count) != number.bytes {
             try fileSystem.removeTree(folder)
             try fileSystem.syncDirectory(fileSystem.directory(of: folder))
             try fileSystem.replaceFile(origin, with: number.bytes)

@@ -242,6 +242,9 @@ public struct ClusterRestore {
             guard let count = length.read(UInt32.self), UInt64(count) + 4 <= size - position else {
                 throw SnapshotFailure("\(path) ends in the middle of an entry: make the backup again")
             }
+            guard count <= GroupBackup.chunkBytes + SegmentedLog.Options().frameBytesMax else {
+                throw SnapshotFailure("\(path) has an entry of \(count) bytes, which no log has: make the backup again")
+            }
             let batch = try FrameBatch(validating: try file.read(count: Int(count), at: position + 4))
             try log.append(batch, durability: .process)
             position += 4 + UInt64(count)

@@ -23,6 +23,8 @@ struct HashLogCheckpoint: Hashable {
     var files: [Entry]
 
     static let name = "CHECKPOINT"
+    /// Lists more data files than a process can hold open.
+    static let fileBytesMax: Int = 64 << 20
     static let version: UInt32 = 1
     /// "STRATAHC" read as little endian.
     static let magic: UInt64 = 0x4348_4154_4152_5453
@@ -50,7 +52,7 @@ struct HashLogCheckpoint: Hashable {
     /// Nil when the folder has none.
     static func read(directory: String, fileSystem: any FileSystem) throws(StorageError) -> HashLogCheckpoint? {
         let path = directory + "/" + name
-        let bytes = try disk { () throws(FileIOError) in try fileSystem.readFile(path) }
+        let bytes = try disk { () throws(FileIOError) in try fileSystem.readFile(path, bytesMax: fileBytesMax) }
         guard let bytes else { return nil }
         return try decode(bytes, path: path)
     }

@@ -62,7 +62,8 @@ enum HintFile {
     ) throws(StorageError) -> Bool {
         let bytes: [UInt8]?
         do throws(FileIOError) {
-            bytes = try fileSystem.readFile(path)
+            // No entry is larger than its record.
+            bytes = try fileSystem.readFile(path, bytesMax: headerBytes + Int(UInt32(clamping: dataBytes)) + 4)
         } catch {
             // The data file holds all that the hint does.
             return false

@@ -7,7 +7,7 @@ extension StorageInspection {
         _ path: String, fileSystem: any FileSystem, limit: Int
     ) throws(StorageError) -> StorageDump {
         guard case .manifest(let number)? = StoreFile(name(of: path)) else { throw foreign(path, "MANIFEST-NNNNNN") }
-        let state = try Manifest.load(read(path, fileSystem), number: number, path: path)
+        let state = try Manifest.load(from: open(path, fileSystem), number: number)
         var dump = StorageDump(["table", "level", "bytes", "entries", "deletes", "sequences", "smallest", "largest"])
         dump.header = [
             ("store", String(state.store, radix: 16)), ("next number", String(state.nextNumber)),
@@ -103,7 +103,7 @@ extension StorageInspection {
             throw .missingFile(path: directory + "/" + StoreFile.current.name)
         }
         let path = directory + "/" + StoreFile.manifest(number).name
-        return try Manifest.load(read(path, fileSystem), number: number, path: path)
+        return try Manifest.load(from: open(path, fileSystem), number: number)
     }
 
     static func forEachEntry(
@@ -122,10 +122,10 @@ extension StorageInspection {
         }
     }
 
-    static func read(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) -> [UInt8] {
-        let bytes = try disk { () throws(FileIOError) in try fileSystem.readFile(path) }
-        guard let bytes else { throw .missingFile(path: path) }
-        return bytes
+    static func open(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) -> any File {
+        let exists = try disk { () throws(FileIOError) in try fileSystem.exists(path) }
+        guard exists else { throw .missingFile(path: path) }
+        return try disk { () throws(FileIOError) in try fileSystem.open(path, .read) }
     }
 
     static func name(of path: String) -> String {

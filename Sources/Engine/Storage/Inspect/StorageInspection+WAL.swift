@@ -7,7 +7,7 @@ extension StorageInspection {
         _ path: String, fileSystem: any FileSystem, limit: Int
     ) throws(StorageError) -> StorageDump {
         guard let number = WALFolder.number(of: name(of: path)) else { throw foreign(path, "wal-NNNNNN.log") }
-        let bytes = try read(path, fileSystem)
+        let bytes = try WALFolder.read(path, fileSystem)
         var dump = StorageDump(["index", "operation", "key", "value bytes"])
         let scan: WALScan
         do throws(StorageError) {

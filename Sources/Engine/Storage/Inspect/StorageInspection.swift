@@ -113,8 +113,7 @@ public enum StorageInspection {
         let path = directory + "/" + StoreFile.manifest(number).name
         reports.append(
             report(path, "manifest", fileSystem) { file throws(StorageError) in
-                let bytes = try disk { () throws(FileIOError) in try file.read(count: Int(try file.size()), at: 0) }
-                let loaded = try Manifest.load(bytes, number: number, path: path)
+                let loaded = try Manifest.load(from: file, number: number)
                 state = loaded
                 return UInt64(loaded.tables.count)
             })

@@ -80,13 +80,13 @@ extension LSMStore {
         }
         let path = directory + "/" + StoreFile.manifest(number).name
         guard files.contains(.manifest(number)) else { throw .missingFile(path: path) }
-        let bytes = try disk { () throws(FileIOError) -> [UInt8] in
+        let file = try disk { () throws(FileIOError) -> any File in
             // A crashed process may have left records only in the page cache. Sync them before relying on them.
             let file = try fileSystem.open(path, .readWrite)
             try file.sync()
-            return try file.read(count: Int(try file.size()), at: 0)
+            return file
         }
-        return try Manifest.load(bytes, number: number, path: path)
+        return try Manifest.load(from: file, number: number)
     }
 
     /// Makes a new store's folder and the parents that may have been made with it durable.

@@ -33,7 +33,7 @@ struct WALFolder {
     @discardableResult
     func scan(_ number: UInt64, next: WALPreamble? = nil, _ body: WALScan.Body) throws(StorageError) -> WALScan {
         let path = path(of: number)
-        return try WALScan(try StorageInspection.read(path, fileSystem), number: number, path: path, next: next, body)
+        return try WALScan(try Self.read(path, fileSystem), number: number, path: path, next: next, body)
     }
 
     /// Whether no record was ever written to the folder.
@@ -92,6 +92,19 @@ struct WALFolder {
         // The newest file was never removed, so a store that has flushed must have one.
         guard flushed == 0 else { throw .missingFile(path: path(of: 1) + " or any later file") }
         return []
+    }
+
+    /// 64 times the size that these files had by default.
+    private static let fileBytesMax: UInt64 = 4 << 30
+
+    /// Reads one whole file.
+    static func read(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) -> [UInt8] {
+        let file = try StorageInspection.open(path, fileSystem)
+        let size = try disk { () throws(FileIOError) in try file.size() }
+        guard size <= fileBytesMax else {
+            throw .corruption(path: path, position: 0, detail: "its \(size) bytes are too many for a write-ahead log")
+        }
+        return try disk { () throws(FileIOError) in try file.read(count: Int(size), at: 0) }
     }
 
     /// Returns nil if the creation of the file was interrupted.

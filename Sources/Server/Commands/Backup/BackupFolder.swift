@@ -47,6 +47,8 @@ struct BackupManifest: ChecksummedDocument, Hashable {
 /// The folder of a backup. Its methods block on disk I/O.
 struct BackupFolder {
     static let manifestName = "backup.json"
+    /// The most partitions with the longest names take 7 MiB. The rest lists 200,000 files of stores.
+    static let manifestBytesMax: Int = 32 << 20
 
     let path: String
     let fileSystem: any FileSystem
@@ -78,10 +80,14 @@ struct BackupFolder {
                 "there is no folder \(path); give the one that "
                     + "\(ProgramName.server) backup has written")
         }
-        guard let bytes = try fileSystem.readFile("\(path)/\(Self.manifestName)") else {
+        guard let bytes = try fileSystem.readFile("\(path)/\(Self.manifestName)", bytesMax: Self.manifestBytesMax)
+        else {
             throw CommandError.failed(
                 "\(path) holds no whole backup: \(Self.manifestName), which is written last, is missing; "
                     + "take another backup")
+        }
+        guard !bytes.isEmpty else {
+            throw refusal(Self.manifestName, "can't be read: it is empty, or over \(Self.manifestBytesMax) bytes")
         }
         struct Head: Decodable { var format: Int }
         if let head = try? JSONDecoder().decode(Head.self, from: Data(bytes)),
@@ -107,10 +113,9 @@ struct BackupFolder {
         let name = "\(group)/\(file.name)"
         try checkStaysInside(name)
         guard try fileSystem.exists("\(path)/\(name)") else { throw refusal(name, "is missing") }
+        let size = try fileSystem.open("\(path)/\(name)", .read).size()
+        guard size == file.byteCount else { throw refusal(name, "has \(size) bytes, not \(file.byteCount)") }
         let found = try SnapshotManifest.File(file.name, in: folder(of: group), fileSystem)
-        guard found.byteCount == file.byteCount else {
-            throw refusal(name, "has \(found.byteCount) bytes, not \(file.byteCount)")
-        }
         guard found.checksum == file.checksum else { throw refusal(name, "was altered: its checksum does not match") }
     }
 

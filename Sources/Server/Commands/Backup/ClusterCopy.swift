@@ -127,7 +127,8 @@ final class ClusterCopy {
 
     private func state(in controller: BackupManifest.Group) throws -> ControllerState {
         let path = "\(folder.folder(of: controller.name))/\(controller.files.first?.name ?? "")"
-        return try ControllerSnapshot(encoded: try folder.fileSystem.readFile(path) ?? [], from: path).state
+        let bytes = try folder.fileSystem.readFile(path, bytesMax: ControllerSnapshot.bytesMax)
+        return try ControllerSnapshot(encoded: bytes ?? [], from: path).state
     }
 
     private func copy(_ id: GroupID, _ name: String, from member: String) async throws -> BackupManifest.Group {

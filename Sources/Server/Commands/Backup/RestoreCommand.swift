@@ -73,7 +73,8 @@ package struct RestoreCommand: ParsableCommand {
             let file = controller.files.first
         else { throw CommandError.failed("the backup \(source.path) has no controller; take another backup") }
         let path = "\(source.folder(of: controller.name))/\(file.name)"
-        let snapshot = try ControllerSnapshot(encoded: try source.fileSystem.readFile(path) ?? [], from: path)
+        let bytes = try source.fileSystem.readFile(path, bytesMax: ControllerSnapshot.bytesMax)
+        let snapshot = try ControllerSnapshot(encoded: bytes ?? [], from: path)
         guard snapshot.state.featureLevel <= FeatureLevel.supported else {
             throw CommandError.failed(
                 "the cluster had feature level \(snapshot.state.featureLevel), and this version "

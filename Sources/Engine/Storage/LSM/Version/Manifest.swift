@@ -100,6 +100,18 @@ struct Manifest {
 
 // Reading a manifest back.
 extension Manifest {
+    /// Reads a manifest and replays it, unless it is far larger than ``wantsRewrite`` lets one become.
+    static func load(from file: any File, number: UInt64) throws(StorageError) -> ManifestState {
+        let size = try disk { () throws(FileIOError) in try file.size() }
+        var head = ByteReader(try disk { () throws(FileIOError) in try file.read(count: 4, at: 4) }[...])
+        let firstBytes = Int(head.read(UInt32.self) ?? 0)
+        guard size <= (firstBytes <= payloadBytesMax ? 5 * firstBytes : 0) + payloadBytesMax else {
+            throw .corruption(path: file.path, position: 0, detail: "its \(size) bytes are too many for a manifest")
+        }
+        let bytes = try disk { () throws(FileIOError) in try file.read(count: Int(size), at: 0) }
+        return try load(bytes, number: number, path: file.path)
+    }
+
     /// Replays a manifest's edits.
     /// - Throws: ``StorageError/corruption(path:position:detail:)`` unless the file is whole up to a torn last append;
     ///   ``StorageError/unsupportedVersion(path:found:supported:)``.

@@ -60,7 +60,7 @@ enum CurrentFile {
     /// The active manifest's number, or nil if there is no CURRENT.
     static func read(directory: String, fileSystem: any FileSystem) throws(StorageError) -> UInt64? {
         let path = directory + "/" + StoreFile.current.name
-        let bytes = try disk { () throws(FileIOError) in try fileSystem.readFile(path) }
+        let bytes = try disk { () throws(FileIOError) in try fileSystem.readFile(path, bytesMax: encode(.max).count) }
         guard let bytes else { return nil }
         let text = bytes.prefix { $0 != UInt8(ascii: " ") }
         guard let number = UInt64(String(decoding: text, as: UTF8.self)), bytes == encode(number) else {
