@@ -10,6 +10,28 @@ import Testing
 @testable import StrataNode
 
 @Suite(.shared) struct RestoredKeysTests {
+    private static let now: Int64 = 1_800_000_000_000
+
+    /// A million writes follow each restore, and the next one comes a second later.
+    @Test func aLaterRestoreIsAheadWhicheverBackupItTakes() {
+        // The second is the most that a hundred restores by release 3aae4aa2 reached.
+        var backups: [UInt64] = [20, 100 << 32]
+        for second in 0..<50 as Range<Int64> {
+            let gaps = NumberGaps(unixMilliseconds: Self.now + 1000 * second)
+            let numbers = Set(backups.map(gaps.number))
+            #expect(numbers.count == 1 && numbers.allSatisfy { $0 > backups[backups.count - 1] })
+            backups += numbers.map { $0 + 1_000_000 }
+        }
+    }
+
+    @Test(arguments: [.min, -1, 0, 1_750_000_000_000, 3_753_993_599_999, 3_753_993_600_000, .max] as [Int64])
+    func aWrongClockStillMovesForwardAndStaysExactAsADouble(time: Int64) {
+        let last = NumberGaps(unixMilliseconds: Self.now).number(after: 0)
+        let gaps = NumberGaps(unixMilliseconds: time)
+        #expect((last + 1 << 32..<1 << 53).contains(gaps.number(after: last)))
+        #expect(gaps.epoch >= 0 && gaps.number(after: .max) == .max)
+    }
+
     @Test(arguments: StorageEngineKind.allCases) func revisionsJumpAndTheRestStays(engine: StorageEngineKind) throws {
         let disk = SimulatedFileSystem(seed: 1)
         let folder = "kv/\(engine.rawValue)"
@@ -36,13 +58,15 @@ import Testing
         let log = try SegmentedLog.open(directory: "kv/log", fileSystem: disk, options: options, floor: nil)
         try log.reset(to: 4, term: 1, nextOffset: 0)
 
-        try StoppedStore(in: "kv", log: log, fileSystem: disk)?.skipRevisions(1000)
+        let gaps = NumberGaps(unixMilliseconds: Self.now)
+        let next = gaps.number(after: 20)
+        try StoppedStore(in: "kv", log: log, fileSystem: disk)?.skipRevisions(gaps)
 
         let store = try openStore(kind: engine, directory: folder, fileSystem: disk)
         let keys = try #require(try StoredKeyspace(rows: StoreRows(store)))
-        #expect(keys.revision == 1020 && keys.floor == 1020 && store.lastSequence > 1000)
-        #expect(try keys.lastDeletion(of: [9]) == 1020)
-        #expect(try keys.record(of: key, at: 1020) == header.record(key: key, value: [2]))
+        #expect(keys.revision == next && keys.floor == next && store.lastSequence > next)
+        #expect(try keys.lastDeletion(of: [9]) == next)
+        #expect(try keys.record(of: key, at: next) == header.record(key: key, value: [2]))
         #expect(try keys.leases() == [lease] && keys.state.clusterTime == 1000)
         #expect(try keys.dueKeys(before: 901, limit: 9).map(\.key) == [key])
         #expect(throws: KeyspaceError.self) { try keys.events(in: .all, from: 25, withPrevious: false, bytesMax: 99) }

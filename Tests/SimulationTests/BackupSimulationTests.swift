@@ -167,7 +167,7 @@ private let second: UInt64 = 1_000_000_000
             for _ in 0...seed / 2 {
                 _ = try ClusterRestore.takeOver(
                     "data", member: node.member, founders: founders, clusterID: node.formed.id,
-                    fileSystem: node.fileSystem)
+                    unixMilliseconds: SimulatedBackup.restoreTime, fileSystem: node.fileSystem)
             }
             node.fileSystem.crash()
         }

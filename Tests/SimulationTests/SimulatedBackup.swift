@@ -28,6 +28,9 @@ extension SimulatedCluster {
 }
 
 struct SimulatedBackup {
+    /// In Unix milliseconds. It is fixed, so that a seed gives the same run.
+    static let restoreTime: Int64 = 1_800_000_000_000
+
     private let disk = SimulatedFileSystem(seed: 1)
     private var groups: [GroupID: ClusterRestore.Group] = [:]
     private var controller: ControllerSnapshot?
@@ -74,7 +77,7 @@ struct SimulatedBackup {
         try DiskImage.delete("data", on: node.fileSystem)
         try ClusterRestore(
             directory: "data", member: node.member, clusterID: node.formed.id, controller: try #require(controller),
-            fileSystem: node.fileSystem
+            unixMilliseconds: Self.restoreTime, fileSystem: node.fileSystem
         ).run(Array(groups.values))
         node.fileSystem.crash()
     }

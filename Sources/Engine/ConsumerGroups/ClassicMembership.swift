@@ -42,6 +42,8 @@ struct ClassicMembership: Hashable, Sendable {
 
     init(generation: Int32 = 0) { self.generation = generation }
 
+    mutating func raiseGeneration(to lowest: Int32) { generation = max(generation, lowest) }
+
     // MARK: Commands
 
     mutating func join(_ join: ClassicJoin, limits: GroupLimits) throws(GroupError) {

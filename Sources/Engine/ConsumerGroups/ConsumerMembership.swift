@@ -14,6 +14,8 @@ struct ConsumerMembership: Hashable, Sendable {
 
     init(epoch: Int32 = 0) { self.epoch = epoch }
 
+    mutating func raiseEpoch(to lowest: Int32) { epoch = max(epoch, lowest) }
+
     /// The instance id, with its own bytes, that equals this one as a string.
     func spelling(ofInstance id: String) -> String? { memberByInstance[id].flatMap { members[$0]?.instanceID } }
 

@@ -79,6 +79,12 @@ struct Group: Hashable, Sendable {
         consumer.topicsChanged(change, limits: limits)
     }
 
+    /// Classic members must then join again. The others get the epoch with their next heartbeat.
+    mutating func raiseEpoch(to lowest: Int32) {
+        if type == .classic { classic.raiseGeneration(to: lowest) }
+        if type == .consumer { consumer.raiseEpoch(to: lowest) }
+    }
+
     private mutating func noteMembers(at time: UInt64) {
         if memberCount == 0 { emptySince = time }
     }

@@ -236,6 +236,14 @@ public struct GroupCoordinator: Sendable {
         }
     }
 
+    /// Makes the epochs of all groups jump. Like ``lowerOffsets(to:)``, this is no command.
+    package mutating func raiseEpochs(to lowest: Int32) {
+        for var group in groups.values.sorted(by: { $0.name < $1.name }) {
+            group.raiseEpoch(to: lowest)
+            store(group)
+        }
+    }
+
     private mutating func removeOffsets(_ partitions: [TopicPartition], of name: String) {
         // Equal Unicode strings may differ in their bytes. The keys use the bytes that the group was created with.
         let name = groups[name]?.name ?? name

@@ -105,13 +105,15 @@ public final class Coordinator: Sendable {
         return results
     }
 
-    /// Moves offsets back to the ends of their partitions, as the entry at `position`. The node must not be running.
-    /// - Returns: false if no offset lies beyond its end. The store is then unchanged.
-    package func lowerOffsets(
-        to end: (TopicPartition) -> UInt64?, at position: LogPosition
+    /// Moves offsets back to the ends of their partitions and raises the groups' epochs, as the entry at `position`.
+    /// The node must not be running.
+    /// - Returns: false if there was nothing to change. The store is then unchanged.
+    package func reconcile(
+        ends end: (TopicPartition) -> UInt64?, epoch: Int32, at position: LogPosition
     ) throws(StorageError) -> Bool {
         try locked { (state) throws(StorageError) in
             state.groups.lowerOffsets(to: end)
+            state.groups.raiseEpochs(to: epoch)
             let changes = state.groups.drainChanges()
             guard !changes.isEmpty else { return false }
             _ = try store.apply(try GroupStore.batch(changes, time: nil), at: position)

@@ -10,34 +10,49 @@ extension GroupRepair {
     /// Lets the controller go on with its state and the good frames of its log.
     ///
     /// Partitions that are created from then on may get the numbers of lost ones, whose files stay where they are: the
-    /// node forgets that it ever had them.
+    /// node forgets that it ever had them. The ids of producers, topics and users jump.
     /// - Throws: ``NodeError/refused(replica:why:)`` when the state is damaged or gone and the log begins behind it.
     static func acceptLossOfController(
-        in directory: String, fileSystem: any FileSystem
+        in directory: String, cluster: FormedCluster?, gaps: NumberGaps, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
         let folder = "\(directory)/node/controller"
         let exists = try onDisk { () throws(FileIOError) in try fileSystem.exists(folder) }
         let snapshot = try readState(in: folder, fileSystem)
         let registry = try GroupRegistry.open(directory: directory, mustExist: false, fileSystem: fileSystem)
-        var report: Report
+        var log: SegmentedLog
+        let kept: String?
+        let lost: ClosedRange<UInt64>?
         do throws(SegmentedLogError) {
             var options = SegmentedLog.Options()
             options.naming = .index
-            let kept = exists ? try DamagedFolder.keep(folder, fileSystem: fileSystem) : nil
-            let log =
+            kept = exists ? try DamagedFolder.keep(folder, fileSystem: fileSystem) : nil
+            log =
                 if let kept {
                     try SegmentedLog.salvage(kept, to: folder, fileSystem: fileSystem, options: options)
                 } else {
                     try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options, floor: nil)
                 }
-            let lost = try place(snapshot, beside: log, fileSystem)
+            lost = try place(snapshot, beside: log, fileSystem)
             try fitMembers("controller", in: directory, to: log, fileSystem)
-            report = try settle("controller", in: directory, on: log, fileSystem: fileSystem)
-            report.lostFront = lost
-            if let kept { report.kept = [kept] }
         } catch {
             throw .log(error)
         }
+        let lastKept = log.lastIndex
+        // A log without a state file means nothing without the founders.
+        if snapshot != nil || cluster != nil {
+            let state = try ReplicaNames.controllerState(
+                in: directory, founders: cluster?.founders ?? [], fileSystem: fileSystem)
+            log = try cutLog(folder, of: "controller", initial: cluster?.founding, in: directory, fileSystem) { log in
+                let point = SnapshotPoint(index: gaps.number(after: log.lastIndex), term: max(log.lastTerm, 1))
+                try ControllerSnapshot(state.skipping(groups: { $0 }, producers: gaps.number), at: point)
+                    .store(beside: folder, fileSystem)
+                try log.reset(to: point.index, term: point.term, nextOffset: log.nextOffset)
+            }
+        }
+        var report = try settle("controller", in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
+        report.lastIndex = lastKept
+        report.lostFront = lost
+        if let kept { report.kept = [kept] }
         let known = try ReplicaNames.all(in: directory, fileSystem: fileSystem).map(\.stem)
         try registry.forget(Array(Set(registry.names).subtracting(known + ["controller", "keyvalue"])))
         return report

@@ -14,41 +14,45 @@ extension GroupRepair {
     ///   - stem: the base name of the group's files in `node/raft`.
     ///   - parent: the folder that holds store and log.
     ///   - engine: the store's engine; nil selects the one whose folder exists, or `lsm` if none does.
+    ///   - initial: the members that the group began with, if they are known.
+    ///   - jump: makes the group's numbers jump.
     static func acceptLoss(
         ofStoreIn parent: String, stem: String, in directory: String, engine: StorageEngineKind?,
-        fileSystem: any FileSystem
+        initial: GroupMembership?, gaps: NumberGaps, fileSystem: any FileSystem, jump: (StoppedStore) throws -> Void
     ) throws(NodeError) -> Report {
         let kind = try kindOfStore(in: parent, engine, fileSystem)
         var kept: [String] = []
-        let log = try openLog("\(parent)/log", &kept, fileSystem)
+        var log = try openLog("\(parent)/log", &kept, fileSystem)
         let store = try openStore(kind, "\(parent)/\(kind.rawValue)", &kept, fileSystem)
         defer { store.close() }
         let front = log.firstIndex - 1
         let flushed = store.flushed
-        let lost: ClosedRange<UInt64>? = front > flushed.index ? flushed.index + 1...front : nil
-        do throws(StorageError) {
-            if lost != nil {
-                _ = try store.apply(WriteBatch(), at: LogPosition(index: front, term: log.term(at: front) ?? 0))
-                try store.flush()
-            }
-        } catch {
-            throw .storage(error)
-        }
         do throws(SegmentedLogError) {
             if log.lastIndex < flushed.index {
                 try log.reset(to: flushed.index, term: flushed.term, nextOffset: 0)
             }
             try fitMembers(stem, in: directory, to: log, fileSystem)
-            var report = try settle(stem, in: directory, on: log, fileSystem: fileSystem)
-            report.kept = kept
-            report.lostFront = lost
-            return report
         } catch {
             throw .log(error)
         }
+        let lastKept = log.lastIndex
+        log = try cutLog(log.path, of: stem, initial: initial, in: directory, fileSystem) {
+            try jump(StoppedStore(store, log: $0))
+        }
+        do throws(StorageError) {
+            // For a store that could not jump.
+            try StoppedStore(store, log: log).skipLostFront()
+        } catch {
+            throw .storage(error)
+        }
+        var report = try settle(stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
+        report.lastIndex = lastKept
+        report.kept = kept
+        report.lostFront = front > flushed.index ? flushed.index + 1...front : nil
+        return report
     }
 
-    private static func kindOfStore(
+    static func kindOfStore(
         in parent: String, _ engine: StorageEngineKind?, _ fileSystem: any FileSystem
     ) throws(NodeError) -> StorageEngineKind {
         if let engine { return engine }
@@ -91,7 +95,7 @@ extension GroupRepair {
     }
 
     /// The store, or an empty one when its files are damaged.
-    private static func openStore(
+    static func openStore(
         _ kind: StorageEngineKind, _ folder: String, _ kept: inout [String], _ fileSystem: any FileSystem
     ) throws(NodeError) -> any KeyValueStore {
         do throws(StorageError) {

@@ -1,5 +1,6 @@
 // Lets a refused replica continue with its remaining data. It is meant only for data that no other node holds, and runs
 // only when an operator names the replica. The damaged log is kept. Blocks; the node must not be running.
+import Base
 import Broker
 package import Cluster
 public import FileIO
@@ -11,7 +12,7 @@ public import Storage
 public enum GroupRepair {
     /// The outcome of a repair.
     public struct Report: Sendable {
-        /// The last entry of the repaired log.
+        /// The last entry that was kept.
         public var lastIndex: UInt64
         /// The last entry that was recorded as durable before the repair.
         public var recordedIndex: UInt64
@@ -23,25 +24,54 @@ public enum GroupRepair {
 
     /// Rebuilds a replica's log from the intact frames at its start.
     ///
-    /// A missing hard state is derived from the log, which is safe only for a group's sole voter.
+    /// A missing hard state is derived from the log, which is safe only for a group's sole voter. Revisions and other
+    /// counters jump ahead, by this machine's clock.
     ///
     /// `name` is the replica's name from the node's error message. `engine` selects the key-value store's engine; nil
     /// takes the one whose folder exists.
     public static func acceptLoss(
         of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
+        try acceptLoss(of: name, in: directory, engine: engine, cluster: nil, fileSystem: fileSystem)
+    }
+
+    /// - Parameter cluster: as the node has stored it, if the node is its only voter.
+    package static func acceptLoss(
+        of name: String, in directory: String, engine: StorageEngineKind?, cluster: FormedCluster?,
+        fileSystem: any FileSystem
+    ) throws(NodeError) -> Report {
+        let gaps = NumberGaps(unixMilliseconds: WallClock.unixMilliseconds())
         if name == "keyvalue" {
             return try acceptLoss(
                 ofStoreIn: "\(directory)/node/keyvalue", stem: "keyvalue", in: directory, engine: engine,
-                fileSystem: fileSystem)
+                initial: cluster?.founding, gaps: gaps, fileSystem: fileSystem
+            ) { try $0.skipRevisions(gaps) }
         }
-        if name == "controller" { return try acceptLossOfController(in: directory, fileSystem: fileSystem) }
+        if name == "controller" {
+            return try acceptLossOfController(in: directory, cluster: cluster, gaps: gaps, fileSystem: fileSystem)
+        }
         let names = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem)
         if names.isCoordinator {
             return try acceptLoss(
-                ofStoreIn: "\(directory)/\(names.title)", stem: names.stem, in: directory, engine: .lsm,
-                fileSystem: fileSystem)
+                ofStoreIn: "\(directory)/\(names.title)", stem: names.stem, in: directory, engine: .lsm, initial: nil,
+                gaps: gaps, fileSystem: fileSystem
+            ) { store in
+                if let group = names.group { try store.reconcileGroups(of: group, epoch: gaps.epoch) { _ in nil } }
+            }
         }
+        let (log, kept) = try salvageRecords(of: names, in: directory, fileSystem)
+        if cluster?.members.count == 1 {
+            try lowerOffsets(of: names.title, to: log.nextOffset, in: directory, gaps: gaps, fileSystem)
+        }
+        var report = try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
+        if let kept { report.kept = [kept] }
+        return report
+    }
+
+    /// Returns a partition's log with its good frames, and the folder where the damaged one is kept.
+    private static func salvageRecords(
+        of names: ReplicaNames, in directory: String, _ fileSystem: any FileSystem
+    ) throws(NodeError) -> (log: SegmentedLog, kept: String?) {
         let folder = "\(directory)/\(names.folder)"
         let exists = try onDisk { () throws(FileIOError) in try fileSystem.exists(folder) }
         do throws(SegmentedLogError) {
@@ -58,9 +88,7 @@ public enum GroupRepair {
                 // Opening the replica rewrites a damaged membership file from the log, or reports it.
                 guard error.isDamage else { throw error }
             }
-            var report = try settle(names.stem, in: directory, on: log, fileSystem: fileSystem)
-            if let kept { report.kept = [kept] }
-            return report
+            return (log, kept)
         } catch {
             throw .log(error)
         }
@@ -130,17 +158,28 @@ public enum GroupRepair {
 
     /// Updates the hard state to match the repaired log, and creates it if it is missing.
     static func settle(
-        _ stem: String, in directory: String, on log: SegmentedLog, fileSystem: any FileSystem
-    ) throws(SegmentedLogError) -> Report {
+        _ stem: String, in directory: String, on log: SegmentedLog, gaps: NumberGaps, fileSystem: any FileSystem
+    ) throws(NodeError) -> Report {
         let statePath = "\(directory)/node/raft/\(stem).state"
-        var record = (try? HardStateFile.read(path: statePath, fileSystem: fileSystem)) ?? HardStateRecord()
-        record.term = max(record.term, log.lastTerm)
+        let stored = try? HardStateFile.read(path: statePath, fileSystem: fileSystem)
+        var record = stored ?? HardStateRecord()
+        // Clients may have seen later terms than the log has.
+        if stored == nil || record.term < log.lastTerm { record.term = max(log.lastTerm, UInt64(gaps.epoch)) }
         record.commit = min(record.commit, log.lastIndex)
         record.isRecovering = false
         record.unsyncedIn = 0
         let recorded = record.floor.index
         record.floor = log.durableEnd
-        try HardStateFile.replace(path: statePath, with: record, fileSystem: fileSystem)
+        do throws(SegmentedLogError) {
+            try HardStateFile.replace(path: statePath, with: record, fileSystem: fileSystem)
+        } catch {
+            throw .log(error)
+        }
         return Report(lastIndex: log.lastIndex, recordedIndex: recorded)
     }
+}
+
+extension FormedCluster {
+    /// The members with which the logs of the controller and of the keys begin.
+    var founding: GroupMembership { ClusterMembership(founders: founders).initial }
 }

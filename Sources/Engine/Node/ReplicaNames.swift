@@ -3,6 +3,7 @@
 // the controller's state is needed to find the title. Blocks; never writes.
 import Broker
 import Cluster
+import ConsumerGroups
 import FileIO
 import Raft
 import SegmentedLog
@@ -13,6 +14,9 @@ struct ReplicaNames: Hashable, Sendable {
     var title: String
     /// The base name of its files in `node/raft`.
     var stem: String
+    /// These two are known for the partitions in the controller's state.
+    private(set) var group: GroupID?
+    private(set) var partition: TopicPartition?
 
     /// For replicas whose stem equals their title: the controller, the key-value group and partitions of old topics.
     init(_ title: String) {
@@ -32,9 +36,11 @@ struct ReplicaNames: Hashable, Sendable {
     /// It coordinates consumer groups: its log is beside its store.
     var isCoordinator: Bool { title.hasPrefix(TopicRecord.consumerGroups + "-") }
 
-    private init(title: String, stem: String) {
+    private init(title: String, stem: String, group: GroupID, partition: TopicPartition) {
         self.init(title)
         self.stem = stem
+        self.group = group
+        self.partition = partition
     }
 
     /// The partitions whose stems contain a group number.
@@ -52,7 +58,9 @@ struct ReplicaNames: Hashable, Sendable {
                 let title = "\(topic.name)-\(number)"
                 let stem = HeldPartition.stem(
                     of: title, group: partition.group, isNumbered: topic.hasNumberedFiles)
-                return ReplicaNames(title: title, stem: stem)
+                return ReplicaNames(
+                    title: title, stem: stem, group: partition.group,
+                    partition: TopicPartition(topic: topic.id, partition: UInt32(number)))
             }
         }
     }

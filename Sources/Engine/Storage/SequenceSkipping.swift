@@ -4,29 +4,30 @@ internal import Synchronization
 
 /// A store whose sequences can jump ahead.
 package protocol SequenceSkipping: KeyValueStore {
-    /// Leaves out `count` sequences. It takes effect with the next applied entry, and is durable with that entry.
-    func skipSequences(_ count: UInt32) throws(StorageError)
+    /// Leaves out the sequences through `last`, unless the store has passed it. It takes effect with the next applied
+    /// entry, and is durable with that entry.
+    func skipSequences(through last: UInt64) throws(StorageError)
 }
 
 extension LSMStore: SequenceSkipping {
-    package func skipSequences(_ count: UInt32) throws(StorageError) {
+    package func skipSequences(through last: UInt64) throws(StorageError) {
         try writer.withLock { (writer) throws(StorageError) in
-            writer.sequence = try sequence(count, after: writer.sequence)
+            writer.sequence = max(writer.sequence, try checked(last))
         }
     }
 }
 
 extension HashLogStore: SequenceSkipping {
-    package func skipSequences(_ count: UInt32) throws(StorageError) {
+    package func skipSequences(through last: UInt64) throws(StorageError) {
         try state.withLock { (state) throws(StorageError) in
-            state.sequence = try sequence(count, after: state.sequence)
+            state.sequence = max(state.sequence, try checked(last))
         }
     }
 }
 
-private func sequence(_ count: UInt32, after last: UInt64) throws(StorageError) -> UInt64 {
-    guard last <= ReceivedStore.sequenceMax - UInt64(count) else {
+private func checked(_ last: UInt64) throws(StorageError) -> UInt64 {
+    guard last <= ReceivedStore.sequenceMax else {
         throw .exhausted("2^55 sequences were given out, which is the limit: copy the data into a new store")
     }
-    return last + UInt64(count)
+    return last
 }

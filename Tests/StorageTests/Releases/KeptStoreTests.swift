@@ -55,6 +55,9 @@ import Testing
         #expect(report.losses == [])
         let saved = try kept.open(system, at: "saved")
         defer { saved.close() }
+        let operations = try (1...kept.history.count).reduce(0) { $0 + Int(try kept.history.batch($1).count) }
+        // A salvaged range delete takes a sequence for each of its keys.
+        #expect(saved.engine.lastSequence >= operations)
         #expect(same(try saved.scan(from: [], to: nil, limit: .max), try kept.content(after: kept.history.count)))
         for (path, bytes) in try kept.files() { #expect(try system.bytes("data/" + path) == bytes, "\(path)") }
     }

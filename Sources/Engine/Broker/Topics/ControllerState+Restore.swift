@@ -27,10 +27,10 @@ extension ControllerState {
             topics: topics, racks: [:], access: access)
     }
 
-    /// The same state, which never gives out the next `groups` group numbers and the next `producers` producer ids.
-    package func skipping(groups: UInt64, producers: UInt64) -> ControllerState {
+    /// The same state with other counters. Each function maps the next number that would be given out to a later one.
+    package func skipping(groups: (UInt64) -> UInt64, producers: (UInt64) -> UInt64) -> ControllerState {
         ControllerState(
-            membership: membership, featureLevel: featureLevel, nextGroup: nextGroup + groups,
-            nextProducer: nextProducer + producers, topics: records, racks: racks, access: access)
+            membership: membership, featureLevel: featureLevel, nextGroup: groups(nextGroup),
+            nextProducer: producers(nextProducer), topics: records, racks: racks, access: access)
     }
 }

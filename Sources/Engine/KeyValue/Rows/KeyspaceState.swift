@@ -99,8 +99,8 @@ package struct KeyspaceState: Hashable, Sendable {
     }
 
     /// Leaves out revisions, for a copy that must not repeat those of its original. History begins behind the gap.
-    package mutating func skipRevisions(_ count: UInt32) {
-        revision += UInt64(count)
+    package mutating func skipRevisions(through last: UInt64) {
+        revision = max(revision, last)
         floor = revision
         deletedAllAt = revision
     }

@@ -82,14 +82,25 @@ public struct ClusterRestore {
         directory: String, member: Member, clusterID: String, controller: ControllerSnapshot,
         fileSystem: any FileSystem
     ) {
+        self.init(
+            directory: directory, member: member, clusterID: clusterID, controller: controller,
+            unixMilliseconds: WallClock.unixMilliseconds(), fileSystem: fileSystem)
+    }
+
+    /// Prepares a restore at a given time, which decides where the counters go on.
+    package init(
+        directory: String, member: Member, clusterID: String, controller: ControllerSnapshot, unixMilliseconds: Int64,
+        fileSystem: any FileSystem
+    ) {
         self.directory = directory
         self.member = member
         self.clusterID = clusterID
         self.fileSystem = fileSystem
-        gaps = NumberGaps(clusterID: clusterID)
+        let gaps = NumberGaps(unixMilliseconds: unixMilliseconds)
+        self.gaps = gaps
         state = ControllerSnapshot(
-            controller.state.restored(on: member).skipping(groups: gaps.groups, producers: gaps.producers),
-            at: SnapshotPoint(index: controller.point.index + gaps.controllerEntries, term: controller.point.term))
+            controller.state.restored(on: member).skipping(groups: gaps.number, producers: gaps.number),
+            at: SnapshotPoint(index: gaps.number(after: controller.point.index), term: controller.point.term))
     }
 
     /// Writes the groups that the controller's state knows; durable on return. After a failure the folder is of no use.
@@ -183,15 +194,26 @@ public struct ClusterRestore {
             try state.store(beside: folder, fileSystem)
             try log.reset(to: state.point.index, term: state.point.term, nextOffset: log.nextOffset)
         } else if id == .keyValue {
-            try StoppedStore(in: folder, log: log, fileSystem: fileSystem)?.skipRevisions(gaps.revisions)
+            try keys(in: folder, on: log)?.skipRevisions(gaps)
         } else if place.isCoordinator {
-            try StoppedStore(in: folder, log: log, fileSystem: fileSystem)?.lowerOffsets(of: id) { [ends] partition in
+            let store = try StoppedStore(in: folder, log: log, fileSystem: fileSystem)
+            try store?.reconcileGroups(of: id, epoch: gaps.epoch) { [ends] partition in
                 // The coordinator itself drops the offsets of unknown topics. A partition without a log begins empty.
                 state.state.record(partition.topic).map { $0.group(of: partition.partition).flatMap { ends[$0] } ?? 0 }
             }
         } else {
             ends[id] = log.nextOffset
         }
+    }
+
+    /// The store of the keys; nil if only a repair can open it.
+    private func keys(in folder: String, on log: SegmentedLog) throws -> StoppedStore? {
+        if let store = try StoppedStore(in: folder, log: log, fileSystem: fileSystem) { return store }
+        guard log.firstIndex == 1 else { return nil }
+        // Otherwise the node would make the store anew from this log, without a jump.
+        let kind = try GroupRepair.kindOfStore(in: folder, nil, fileSystem)
+        var kept: [String] = []
+        return StoppedStore(try GroupRepair.openStore(kind, "\(folder)/\(kind.rawValue)", &kept, fileSystem), log: log)
     }
 
     /// Makes this node the only member of a group whose log is complete.
@@ -205,7 +227,8 @@ public struct ClusterRestore {
             .store(index: log.lastIndex, membership: place.membership)
         try HardStateFile.replace(
             path: "\(directory)/node/raft/\(place.stem).state",
-            with: HardStateRecord(term: max(term, log.lastTerm), commit: log.lastIndex, floor: log.durableEnd),
+            with: HardStateRecord(
+                term: max(term, log.lastTerm, UInt64(gaps.epoch)), commit: log.lastIndex, floor: log.durableEnd),
             fileSystem: fileSystem)
         let folder = "\(directory)/\(place.stateFolder)"
         if let title = place.title {
@@ -289,9 +312,20 @@ public struct ClusterRestore {
     public static func takeOver(
         _ directory: String, member: Member, founders: [Member], clusterID: String, fileSystem: any FileSystem
     ) throws -> (membership: ClusterMembership, lost: [String]) {
+        try takeOver(
+            directory, member: member, founders: founders, clusterID: clusterID,
+            unixMilliseconds: WallClock.unixMilliseconds(), fileSystem: fileSystem)
+    }
+
+    /// Takes a folder over at a given time, which decides where the counters go on.
+    package static func takeOver(
+        _ directory: String, member: Member, founders: [Member], clusterID: String, unixMilliseconds: Int64,
+        fileSystem: any FileSystem
+    ) throws -> (membership: ClusterMembership, lost: [String]) {
         let takeover = ClusterRestore(
             directory: directory, member: member, clusterID: clusterID,
-            controller: try lastState(in: directory, founders: founders, fileSystem), fileSystem: fileSystem)
+            controller: try lastState(in: directory, founders: founders, fileSystem),
+            unixMilliseconds: unixMilliseconds, fileSystem: fileSystem)
         let registry = try GroupRegistry.open(directory: directory, mustExist: true, fileSystem: fileSystem)
         var ends: [GroupID: UInt64] = [:]
         var lost: [String] = []

@@ -1,27 +1,36 @@
-// The numbers that a restored or recovered cluster leaves out. The old cluster went on after its state was copied: it
-// gave out more numbers, and logs and running clients still hold them. The new cluster must never give them out again.
+// The numbers that a restored, recovered or repaired cluster leaves out. Running clients hold numbers that no file here
+// knows: those that the old cluster gave out later, and those of earlier restores. Only the time orders all of them, so
+// each counter jumps to the reading of a clock that runs faster than it. See Docs/Formats/backup.md.
 import Base
-import Cluster
 
-/// How far each counter jumps.
-///
-/// Each gap has a minimum that is far above what a cluster uses between two backups. The rest depends on the new
-/// cluster's id, so that two clusters from one backup don't share numbers either.
+/// Where each counter goes on.
 struct NumberGaps {
-    let producers: UInt64
-    /// Numbers of Raft groups, by which readers notice that a topic was created anew.
-    let groups: UInt64
-    /// Entries of the controller's log. Their indexes are the ids of topics and users, and the versions of placements.
-    let controllerEntries: UInt64
-    /// Revisions of the keys, and the store's sequences, from which sessions take their numbers. A number has 37 bits
-    /// for them.
-    let revisions: UInt32
+    /// The start of 2025, in Unix milliseconds.
+    private static let origin: Int64 = 1_735_689_600_000
+    /// 64 years. Until then counters stay below 2^53, and so are exact as doubles, and epochs fit an `Int32`.
+    private static let spanMilliseconds: Int64 = 64 * 365 * 86_400_000
+    /// More than a cluster gives out, on average since its last jump.
+    private static let numbersPerMillisecond: UInt64 = 4096
 
-    init(clusterID: String) {
-        var random = SeededRandom(seed: fnv1a(Array(clusterID.utf8)))
-        producers = .random(in: 1 << 32..<1 << 44, using: &random)
-        groups = .random(in: 1 << 20..<1 << 24, using: &random)
-        controllerEntries = .random(in: 1 << 20..<1 << 24, using: &random)
-        revisions = .random(in: 1 << 31 ... .max, using: &random)
+    /// Milliseconds since the origin; 0 if the clock is outside the span.
+    private let elapsed: UInt64
+    /// The jump of a counter that is ahead of the clock. It varies, so that two restores don't share numbers.
+    private let fallback: UInt64
+
+    init(unixMilliseconds now: Int64) {
+        elapsed = (Self.origin..<Self.origin + Self.spanMilliseconds).contains(now) ? UInt64(now - Self.origin) : 0
+        var random = SeededRandom(seed: UInt64(bitPattern: now))
+        fallback = .random(in: 1 << 32..<1 << 33, using: &random)
+    }
+
+    /// The lowest Raft term, and the lowest epoch of a consumer group. Kafka has 31 bits for both, so they count
+    /// seconds.
+    var epoch: Int32 { Int32(elapsed / 1000) }
+
+    /// Where a counter of 64 bits goes on. The jump has no minimum, because that would put the counter ahead of the
+    /// clock, and so ahead of the next restore.
+    func number(after last: UInt64) -> UInt64 {
+        let reading = elapsed * Self.numbersPerMillisecond
+        return reading > last ? reading : last + min(fallback, .max - last)
     }
 }

@@ -41,33 +41,64 @@ struct StoppedStore {
         self.log = log
     }
 
-    /// Makes the store's sequences and the revisions of the keys jump, and closes the store. History begins behind the
-    /// jump, so a watch from the old cluster is told that it missed changes.
-    func skipRevisions(_ count: UInt32) throws {
+    /// Takes an open store. Entries between its end and the log's start count as lost.
+    init(_ store: any KeyValueStore, log: SegmentedLog) {
+        self.store = store
+        self.log = log
+    }
+
+    /// Makes the store's sequences, the revisions of the keys and the log's index jump, and closes the store. History
+    /// begins behind the jump, so a watch from before is told that it missed changes.
+    func skipRevisions(_ gaps: NumberGaps) throws {
         defer { store.close() }
+        // Entries behind a loss can't get their old revisions, and must not get those of other entries.
+        let front = lostFront
+        if let front { _ = try store.apply(jump(gaps), at: front) }
         try applyLog(to: KeyValueMachine(store: store, clock: { 0 }))
-        guard let store = store as? any SequenceSkipping else { preconditionFailure("both engines can skip sequences") }
-        try store.skipSequences(count)
-        var batch: WriteBatch = WriteBatch()
-        if var state = try KeyspaceState.read(from: store) {
-            state.skipRevisions(count)
-            state.put(into: &batch)
-        }
-        _ = try store.apply(batch, at: nextPosition)
+        let end = LogPosition(index: gaps.number(after: nextPosition.index), term: nextPosition.term)
+        _ = try store.apply(front == nil ? jump(gaps) : WriteBatch(), at: end)
         try cutLog()
     }
 
-    /// Moves a coordinator's offsets back to the ends of their partitions, and closes the store.
-    /// - Parameter end: returns nil for a topic that does not exist.
-    func lowerOffsets(of group: GroupID, to end: (TopicPartition) -> UInt64?) throws {
+    /// Skips sequences, and returns the batch that skips revisions. Until a store keeps revisions, its sequences stand
+    /// for them.
+    private func jump(_ gaps: NumberGaps) throws -> WriteBatch {
+        guard let store = store as? any SequenceSkipping else { preconditionFailure("both engines can skip sequences") }
+        var state = try KeyspaceState.read(from: store)
+        let last = gaps.number(after: max(store.lastSequence, state?.revision ?? 0))
+        try store.skipSequences(through: last)
+        var batch = WriteBatch()
+        state?.skipRevisions(through: last)
+        state?.put(into: &batch)
+        return batch
+    }
+
+    /// Moves a coordinator's offsets back to the ends of their partitions, raises the epochs of its groups to `epoch`,
+    /// and closes the store.
+    /// - Parameter end: returns nil to leave a partition's offsets alone.
+    func reconcileGroups(of group: GroupID, epoch: Int32, end: (TopicPartition) -> UInt64?) throws {
         defer { store.close() }
+        try skipLostFront()
         // The number serves only to route requests.
         let coordinator = try Coordinator(number: 0, group: group, store: store, clock: { 0 })
         try applyLog(to: GroupsMachine(coordinator: coordinator))
         // The store is ahead of its log if an earlier attempt was interrupted.
-        if try coordinator.lowerOffsets(to: end, at: nextPosition) || store.applied.index > log.lastIndex {
+        if try coordinator.reconcile(ends: end, epoch: epoch, at: nextPosition) || store.applied.index > log.lastIndex {
             try cutLog()
         }
+    }
+
+    /// Moves the store to the log's start, if it ends before; durable on return.
+    func skipLostFront() throws(StorageError) {
+        guard let lostFront else { return }
+        _ = try store.apply(WriteBatch(), at: lostFront)
+        try store.flush()
+    }
+
+    /// The last entry that neither the store nor the log has.
+    private var lostFront: LogPosition? {
+        let front = log.firstIndex - 1
+        return front > store.applied.index ? LogPosition(index: front, term: log.term(at: front) ?? 0) : nil
     }
 
     private var nextPosition: LogPosition {

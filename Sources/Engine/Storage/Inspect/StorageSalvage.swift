@@ -66,7 +66,6 @@ public enum StorageSalvage {
         case .lsm: applied = try readTree(source, fileSystem, target, &report)
         case .hashlog: applied = try readHashLog(source, fileSystem, target, &report)
         }
-        try target.push()
         // Versions in a log are newer than any in the store's files.
         var sequence: UInt64 = 1 << 56
         if hasWAL { try readWAL(directory + "/wal", fileSystem, above: applied.index, &sequence, target, &report) }
@@ -96,6 +95,8 @@ public enum StorageSalvage {
         var store: (any KeyValueStore)?
         var alone: StandaloneStore?
         var sequences: [[UInt8]: (sequence: UInt64, isPut: Bool)] = [:]
+        /// The old store's last sequence. The new one ends there too, because clients have seen these numbers.
+        var lastSequence: UInt64 = 0
         private var batch = WriteBatch()
         /// The old store's applied index, if the log is external. It is reserved for the last batch.
         private var lastIndex = UInt64.max
@@ -113,6 +114,8 @@ public enum StorageSalvage {
             _ key: [UInt8], _ sequence: UInt64, _ isPut: Bool, _ value: UnsafeRawBufferPointer
         ) throws(StorageError) {
             if let known = sequences[key], known.sequence >= sequence { return }
+            // This comes first, so that a batch is left to carry the last sequence.
+            if batch.count >= batchOperations, batch.bytes.count >= batchBytesMin { try push() }
             sequences[key] = (sequence, isPut)
             if isPut {
                 guard value.count <= StorageLimits.valueBytesMax else { throw .valueTooLong(bytes: value.count) }
@@ -120,7 +123,6 @@ public enum StorageSalvage {
             } else {
                 batch.deleteRow(key: key)
             }
-            if batch.count >= batchOperations, batch.bytes.count >= batchBytesMin { try push() }
         }
 
         func removeRange(from: [UInt8], to: [UInt8], _ sequence: UInt64) throws(StorageError) {
@@ -147,8 +149,14 @@ public enum StorageSalvage {
 
         /// Flushes and closes the new store. If its log is external, first advances it to the old store's position.
         func finish(at applied: LogPosition) throws(StorageError) {
-            try push()
             guard let store else { return }
+            // A skip needs an entry, and a store with a log of its own writes none for an empty batch.
+            if sequences.isEmpty, alone != nil, lastSequence > 0 { batch.deleteRow(key: [0] as [UInt8]) }
+            // A store that has used up its sequences is salvaged in order to begin them again.
+            if lastSequence <= ReceivedStore.sequenceMax, let store = store as? any SequenceSkipping {
+                try store.skipSequences(through: lastSequence - min(lastSequence, UInt64(batch.count)))
+            }
+            try push()
             if alone == nil, applied.index > store.applied.index {
                 _ = try store.apply(batch, at: applied)
             }
@@ -162,6 +170,7 @@ public enum StorageSalvage {
     ) throws(StorageError) -> LogPosition {
         let state = try StorageInspection.manifest(directory, fileSystem)
         target.plan(bytes: state.tables.reduce(0) { $0 &+ $1.fileSize }, upTo: state.applied)
+        target.lastSequence = state.lastSequence
         var tables: [Table] = []
         for metadata in state.tables {
             let path = directory + "/" + StoreFile.table(metadata.number).name
@@ -210,6 +219,7 @@ public enum StorageSalvage {
             throw .missingFile(path: directory + "/" + HashLogCheckpoint.name)
         }
         target.plan(bytes: checkpoint.files.reduce(0) { $0 &+ $1.bytes }, upTo: checkpoint.applied)
+        target.lastSequence = checkpoint.lastSequence
         for entry in checkpoint.files {
             let file: HashLogStore.FileState
             do throws(StorageError) {
@@ -298,6 +308,7 @@ public enum StorageSalvage {
     ) throws(StorageError) {
         for operation in batch {
             sequence += 1
+            target.lastSequence += 1
             report.entries += 1
             if operation.kind == .deleteRange {
                 try target.removeRange(from: operation.key, to: operation.value, sequence)

@@ -41,6 +41,9 @@ struct BackupManifest: ChecksummedDocument, Hashable {
     /// FNV-1a over the other fields, as they are written.
     var checksum: String?
 
+    /// Whether this machine's clock is behind the end of the backup.
+    var isFromTheFuture: Bool { finished > Date().formatted(.iso8601) }
+
     var byteCount: UInt64 { groups.flatMap(\.files).reduce(0) { $0 + $1.byteCount } }
 }
 

@@ -42,6 +42,11 @@ package struct RestoreCommand: ParsableCommand {
             try fillDataFolder(fileSystem) { folder in
                 try restore(manifest, controller, from: source, to: folder, address: address)
             }
+            if manifest.isFromTheFuture {
+                StandardOutput.write(
+                    "WARNING: this machine's clock is behind the backup, so revisions may be lower than those of an "
+                        + "earlier restore; set the clock and restore again")
+            }
             StandardOutput.write(advice(manifest, hasUsers: controller.state.access.wasBootstrapped, address: address))
         } catch let error as CommandError {
             throw error

@@ -210,7 +210,8 @@ struct StorageRepairCommand: ParsableCommand {
         let voters = try DataFolder.storedVoters(in: data, fileSystem: disk)
         if voters <= 1 {
             return try GroupRepair.acceptLoss(
-                of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)), fileSystem: disk)
+                of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)),
+                cluster: try DataFolder.storedMember(in: data, fileSystem: disk)?.cluster, fileSystem: disk)
         }
         if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk) {
             let founders = cluster.founders
@@ -234,6 +235,11 @@ struct StorageRepairCommand: ParsableCommand {
             try StorageSalvage.salvage(salvage, to: to, fileSystem: PosixFileSystem())
         }
         for loss in report.losses { StandardOutput.write("lost: \(loss)") }
+        if !report.losses.isEmpty {
+            StandardOutput.write(
+                "if the new store is to hold a node's keys, put it in place and run \(ProgramName.server) storage "
+                    + "repair --accept-loss keyvalue before the node starts, so that no revision is given out twice")
+        }
         let losses = report.losses.isEmpty ? "nothing was unreadable" : "\(report.losses.count) places were unreadable"
         StandardOutput.write(
             "saved \(report.keys) keys (\(report.entries) versions read, engine \(report.engine)) to \(to); \(losses)")
