@@ -1,7 +1,8 @@
 """What a kept cluster holds. A feature that stores something new adds its writes here, from its feature level on.
 
-Nothing may vanish on a later date. Sessions and groups age by log time, which stands still in an archive. Records age
-by their timestamps, so they are old only in topics that promise to keep them.
+Nothing may vanish on a later date. Sessions, groups, leases and history age by log time, which stands still in an
+archive. Records age by their timestamps, so they are old only in topics that promise to keep them. The one exception is
+noted as such: the brief keys.
 """
 import pathlib
 import time
@@ -9,6 +10,7 @@ import time
 from . import batches
 from .batches import Record
 from .contents import Contents
+from .keyspace import Keyspace
 from .nodes import GRPC_PORTS, NAMES, Document, Nodes, run, wait_until
 
 # Milliseconds since 1970, in the years 2001 and 2286.
@@ -116,6 +118,9 @@ def write_flushed_keys(contents: Contents, token: str) -> Document:
     session = contents.open_session("shop/flushed", token)
     for _ in range(3):
         contents.increment(session)
+    # Without history, the keys so far were written before the store kept revisions.
+    if contents.keyspace:
+        contents.keyspace.write("flushed")
     for index in range(16):
         contents.put(b"large/%d" % (index % 4), b"large %d " % index * 1000)
     wait_until("the keys are flushed", lambda: are_trimmed(contents.nodes, "keyvalue/log"))
@@ -134,6 +139,8 @@ def write_logged_keys(contents: Contents, name: str, first: int, token: str, lev
     closed = contents.open_session(f"shop/{name}-closed", token)
     contents.increment(closed)
     contents.close_session(closed)
+    if contents.keyspace:
+        contents.keyspace.write(name)
 
 
 def has_highest_level(nodes: Nodes) -> bool:
@@ -150,6 +157,7 @@ def start(server: pathlib.Path, folder: pathlib.Path, engine: str) -> tuple[Node
     for own, compression in zip(flags, ("none", "lz4", "zstd"), strict=True):
         own += ["--auth-mode", "optional", "--rack", f"rack-{compression}"]
         own += ["--compression", compression] if engine == "lsm" else []
+        own += ["--history", "on"] if engine == "lsm" and "--history" in options else []
     nodes = Nodes(server, folder, flags)
     wait_until("the members' feature level is the cluster's", lambda: has_highest_level(nodes))
     return nodes, nodes.http("GET", "/cluster")["featureLevel"]
@@ -167,6 +175,9 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
         token = write_users(contents)
         write_topics_with_settings(contents)
         write_groups(contents)
+    if level >= 6:
+        contents.join_classic("classic", "events", 11)
+        contents.keyspace = Keyspace(nodes, contents.keys, has_history=engine == "lsm")
     session = write_flushed_keys(contents, token)
     write_logged_keys(contents, "early", 12, token, level)
     if level >= 5:

@@ -7,8 +7,9 @@ import base64
 import json
 import pathlib
 
-from . import batches
+from . import batches, kafka
 from .batches import Record
+from .keyspace import Keyspace
 from .nodes import Document, Failure, Nodes, number
 
 
@@ -32,12 +33,13 @@ class Contents:
         self.groups: dict[str, Document] = {}
         self.roles: dict[str, list[str]] = {}
         self.users: dict[str, Document] = {}
+        self.keyspace: Keyspace | None = None
 
     def save(self, folder: pathlib.Path) -> None:
         document = {
             "keys": [{"key": text(key), "value": text(value)} for key, value in self.keys.items()],
             "sessions": self.sessions, "topics": self.topics, "producers": self.producers, "groups": self.groups,
-            "roles": self.roles, "users": self.users}
+            "roles": self.roles, "users": self.users, "keyspace": self.keyspace.document() if self.keyspace else None}
         (folder / "contents.json").write_text(json.dumps(document))
 
     # Keys and sessions
@@ -134,6 +136,15 @@ class Contents:
         partitions = len(self.topics[topic]["partitions"])
         noted = {"id": member, "epoch": number("member_epoch", answer), "topic": topic, "partitions": partitions}
         self.groups[group] = {"member": noted, "offsets": []}
+
+    def join_classic(self, group: str, topic: str, offset: int) -> None:
+        """Makes a Kafka client the only member of a group, and lets it commit for the first partition."""
+        partitions = len(self.topics[topic]["partitions"])
+        member, generation = kafka.join(group, topic, partitions)
+        kafka.commit(kafka.sender(group, member, generation), topic, 0, offset, "from Kafka")
+        self.groups[group] = {
+            "member": {"id": member, "epoch": generation, "topic": topic, "partitions": partitions, "isClassic": True},
+            "offsets": [{"topic": topic, "partition": 0, "offset": offset, "metadata": "from Kafka"}]}
 
     def commit(self, group: str, topic: str, partition: int, offset: int, metadata: str = "") -> None:
         noted = self.groups.setdefault(group, {"member": None, "offsets": []})

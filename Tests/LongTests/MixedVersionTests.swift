@@ -15,13 +15,17 @@ import Testing
         return built.output.trimmingCharacters(in: .newlines) + "/Server"
     }
 
+    /// With a short log the stores flush, so that each version opens files that the other one wrote.
+    private func options(for engine: String) -> [String] {
+        ["--engine", engine, "--log-retained", "65536"] + (engine == "lsm" ? ["--history", "on"] : [])
+    }
+
     /// Follows "Upgrade" in Docs/Operations.md: the level stays, so that the way back is open.
     @Test(arguments: ["lsm", "hashlog"])
     func nothingAcknowledgedIsLostOnTheWayUpAndBack(engine: String) async throws {
         let cluster = try TestCluster()
         let old = try lastRelease(folder: cluster.folder.path)
-        // With a short log the stores flush, so that each version opens files that the other one wrote.
-        let options = ["--engine", engine, "--log-retained", "65536"]
+        let options = options(for: engine)
         for node in cluster.nodes { (node.executable, node.extraArguments) = (old, options) }
         try cluster.start()
         let level = try settledLevel(cluster.nodes[0])
@@ -31,6 +35,7 @@ import Testing
                 try node.stopWell()
                 (node.executable, node.extraArguments) = (Program.server, options + ["--feature-level", "\(level)"])
                 try await bringBack(node, under: load)
+                try expectEqualState(of: "controller", on: cluster.nodes)
             }
             // On the way back the old version must also recover what today's leaves after a crash.
             for node in cluster.nodes {
@@ -44,12 +49,12 @@ import Testing
         for group in ["kv", "controller"] { try expectEqualState(of: group, on: cluster.nodes) }
     }
 
-    /// The level rises with the last node. The store begins to keep revisions while the client writes.
+    /// The level rises to today's highest with the last node, while the client writes.
     @Test(arguments: ["lsm", "hashlog"])
-    func newCommandsWaitForTheLastNodeAndThenNothingIsLost(engine: String) async throws {
+    func theLevelWaitsForTheLastNodeAndThenNothingIsLost(engine: String) async throws {
         let cluster = try TestCluster()
         let old = try lastRelease(folder: cluster.folder.path)
-        let options = ["--engine", engine, "--log-retained", "65536"]
+        let options = options(for: engine)
         for node in cluster.nodes { (node.executable, node.extraArguments) = (old, options) }
         try cluster.start()
         let (first, write) = (cluster.nodes[0], "-X PUT -d held 'HOST/v1/kv/lock?ttl=1h'")
@@ -57,17 +62,14 @@ import Testing
         let load = try await NumberedLoad(endpoints: cluster.nodes.map { "127.0.0.1:\($0.grpc)" })
         try await load.run {
             for node in cluster.nodes {
-                // Keys with revisions need level 6.
-                if node !== first, level < 6 {
-                    let refused = try first.curl(write)
-                    #expect(refused.status != 200 && refused.body.contains("feature level 6"), "\(refused)")
-                }
+                #expect(try first.status()["featureLevel"] as? Int == level)
                 try node.stopWell()
                 node.executable = Program.server
                 try await bringBack(node, under: load)
             }
-            try eventually("new commands are taken", seconds: 60) { try first.curl(write).status == 200 }
-            // Each node recovers records with and without revisions, and leads.
+            #expect(try settledLevel(first) >= level)
+            try eventually("a write is taken", seconds: 60) { try first.curl(write).status == 200 }
+            // Each node recovers entries of both levels, and leads.
             for node in cluster.nodes {
                 try node.kill()
                 try await bringBack(node, under: load)
@@ -89,7 +91,21 @@ import Testing
                 node.executable, ["cluster", "transfer", node.name, "--endpoint", ":\(node.http)"], folder: node.folder
             ).status == 0 && node.status()["leader"] as? String == node.name
         }
+        try writeWithRevisions(at: node)
         try await load.waitForProgress()
+    }
+
+    /// Deadlines, leases and transactions, which both versions must apply alike.
+    private func writeWithRevisions(at node: TestNode) throws {
+        let granted = try node.curlUntilServed(#"HOST/v1/leases -d '{"ttl":"1h"}'"#).body
+        let lease = try #require(granted.firstMatch(of: /"id":"(\d+)"/), "\(granted)").1
+        let steps = #"[{"op":"increment","key":"turns"},{"op":"delete","key":"leased"}]"#
+        for request in [
+            "-X PUT -d 1 'HOST/v1/kv/brief?ttl=100ms'", "HOST/v1/txn -d '{\"then\":\(steps)}'",
+            "-X PUT -d 1 'HOST/v1/kv/leased?lease=\(lease)'",
+        ] {
+            #expect(try node.curlUntilServed(request).status == 200, "\(request)")
+        }
     }
 
     /// The cluster's feature level, once it is the highest that its members support.

@@ -65,12 +65,13 @@ struct Contents: Decodable {
         var offsets: [Offset]
     }
 
-    /// A static member that reads all partitions of one topic.
+    /// A member that reads all partitions of one topic: a static one, or one of Kafka's classic protocol.
     struct Member: Decodable {
         var id: String
         var epoch: Int32
         var topic: String
         var partitions: UInt32
+        var isClassic: Bool?
     }
 
     struct Offset: Decodable, Hashable {
@@ -94,7 +95,40 @@ struct Contents: Decodable {
         var isRevoked: Bool
     }
 
+    /// The keys below `kept/`, whose values are in ``Contents/keys`` too, and those below `brief/`.
+    struct Keyspace: Decodable {
+        var hasHistory: Bool
+        /// The revision to which the history was compacted.
+        var floor: UInt64
+        var records: [KeyRecord]
+        /// Keys whose deadline came soon after the archive was made.
+        var brief: [KeyRecord]
+        /// The seconds of each lease, by its id.
+        var leases: [String: Int]
+        var changes: [Change]
+    }
+
+    struct KeyRecord: Decodable, Equatable {
+        var key: String
+        var value: String
+        var modRevision: UInt64
+        var createRevision: UInt64?
+        var version: UInt64?
+        var lease: String?
+        /// Milliseconds since 1970.
+        var expires: Double?
+    }
+
+    struct Change: Decodable, Equatable {
+        var key: String
+        /// Nil for a deletion.
+        var value: String?
+        var modRevision: UInt64
+    }
+
     var keys: [Key]
+    /// Nil if the store keeps no revisions.
+    var keyspace: Keyspace?
     var sessions: [Session]
     var topics: [String: Topic]
     var producers: [Producer]

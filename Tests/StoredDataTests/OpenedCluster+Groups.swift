@@ -21,15 +21,22 @@ extension OpenedCluster {
             try #require(group.members.count == (written.member == nil ? 0 : 1), "\(name)")
             guard let member = written.member else { continue }
             let found = group.members[0]
-            #expect(found.id == member.id && found.instanceID == member.id && found.epoch == member.epoch, "\(found)")
+            #expect(isRestored ? group.epoch > member.epoch : group.epoch == member.epoch, "\(name)")
+            #expect(found.id == member.id, "\(found)")
+            if member.isClassic == true {
+                #expect(group.group.type == "classic" && group.group.state == "Stable" && group.assignor == "range")
+            } else {
+                #expect(found.instanceID == member.id && found.epoch == member.epoch, "\(found)")
+            }
             #expect(found.subscribedTopics == [member.topic] && found.assignment.map(\.topic) == [member.topic])
             #expect(found.assignment.flatMap(\.partitions).sorted() == Array(0..<member.partitions))
         }
     }
 
-    /// Each group takes a commit. A member makes it with the epoch that the release gave it.
+    /// Each group takes a commit. A member makes it with the epoch that the release gave it, except that a classic
+    /// one must join again after a restore.
     func commitOffsets() async throws {
-        for (name, written) in contents.groups {
+        for (name, written) in contents.groups where !isRestored || written.member?.isClassic != true {
             let old = try #require(written.offsets.first)
             let request = Strata_V1_CommitOffsetsRequest.with {
                 ($0.group, $0.memberID, $0.memberEpoch) = (name, written.member?.id ?? "", written.member?.epoch ?? 0)

@@ -5,7 +5,7 @@ import TestSupport
 import Testing
 
 extension OpenedCluster {
-    private struct StoreHash: Decodable, Hashable {
+    struct StoreHash: Decodable, Hashable {
         var applied: UInt64
         var hash: String
         var sessions: String

@@ -14,6 +14,9 @@ struct OpenedCluster {
     /// Calls as the administrator.
     let client: StrataClient
 
+    /// A backup is restored on one node. Its counters jump, and its history begins anew.
+    var isRestored: Bool { nodes.count == 1 }
+
     /// Starts the nodes on their folders, and runs `body` once they serve at their new addresses.
     static func open(
         _ cluster: TestCluster, engine: String, _ body: (OpenedCluster) async throws -> Void

@@ -3,7 +3,7 @@ import SuiteTraits
 import TestSupport
 import Testing
 
-@Suite(.exclusive) struct StoredClusterTests {
+@Suite(.exclusive(minutes: 20)) struct StoredClusterTests {
     private static let engines = ["lsm", "hashlog"]
 
     /// One node was killed and two were stopped. Some keys are in the stores' files, and some only in the log.
@@ -31,6 +31,11 @@ import Testing
     private func compareAndGoOn(_ opened: OpenedCluster) async throws {
         try await opened.retrySessionWrites()
         try await opened.retryIdempotentBatches()
+        if let keyspace = opened.contents.keyspace {
+            try await opened.awaitExpiry(keyspace)
+            try await opened.compareRecords(keyspace)
+            if keyspace.hasHistory { try await opened.compareHistory(keyspace) }
+        }
         try await opened.compareKeys()
         try await opened.beginRevisions()
         try await opened.retrySessionWrites()
@@ -41,6 +46,7 @@ import Testing
             try opened.compareUsers()
             try await opened.signIn()
         }
+        if let keyspace = opened.contents.keyspace { try await opened.revokeLeases(keyspace) }
         try await opened.writeKeys()
         try await opened.writeRecords()
         try await opened.commitOffsets()
