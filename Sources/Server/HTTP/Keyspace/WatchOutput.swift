@@ -30,6 +30,8 @@ final class WatchOutput {
     /// The seconds that a large write may take while the budget is spent.
     static let holdSecondsMax: Int = 5
     private static let turnPause: TimeAmount = .microseconds(100)
+    /// How often arriving batches may extend the pause. They can fill it, so that the loop reads no socket.
+    private static let extraPausesMax: Int = 16
     /// How long the line waits for the streams that it has called, before it calls more.
     private static let callTimeMax: TimeAmount = .milliseconds(20)
     /// Encoding an event counts in a turn like writing this many bytes.
@@ -62,6 +64,9 @@ final class WatchOutput {
     private var turnSmallWrites: Int = 0
     /// Whether a write was made since the timer of turns last fired.
     private var hasWritten: Bool = false
+    /// Whether a batch has arrived since then, and how often that has extended this pause.
+    private var hasReceived: Bool = false
+    private var extraPauses: Int = 0
     private var isTurnDue: Bool = false
     private var sweeps: Int = 0
     private var isSweepDue: Bool = false
@@ -101,8 +106,11 @@ final class WatchOutput {
         smallText.encode(batch, as: &text).bytes
     }
 
-    /// Notes that a stream that was called has its events again.
-    func finishCall() { called.count = max(0, called.count - 1) }
+    /// Notes that a stream has got a batch.
+    func noteBatch(wasCalled: Bool) {
+        hasReceived = true
+        if wasCalled { called.count = max(0, called.count - 1) }
+    }
 
     /// What a large write counts in a turn.
     private static func cost(ofBytes bytes: Int) -> Int { max(bytes, turnBytesMax / turnWritesMax) }
@@ -150,8 +158,13 @@ final class WatchOutput {
 
     private func turn() {
         isTurnDue = false
+        let isExtended = exchange(&hasReceived, with: false) && extraPauses < Self.extraPausesMax
         guard !exchange(&hasWritten, with: false) else { return scheduleTurn(in: Self.turnPause) }
-        (turnBytes, turnSmallWrites) = (0, 0)
+        guard !isExtended else {
+            extraPauses += 1
+            return scheduleTurn(in: Self.turnPause)
+        }
+        (turnBytes, turnSmallWrites, extraPauses) = (0, 0, 0)
         while turnSmallWrites < Self.turnWritesMax, let write = postponed.popFirst() { run(write) }
         if called.count == 0 || loop.now >= called.until { callStreams() }
         guard !line.isEmpty || called.count > 0 else { return largeText = SharedText() }

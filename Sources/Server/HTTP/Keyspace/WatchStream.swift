@@ -220,7 +220,7 @@ final class WatchStream: ChannelDuplexHandler, NIOScheduledCallbackHandler {
     /// Writes a batch. Without room, it writes the small events at its start, if any, and gives the others back.
     private func deliver(_ batch: WatchBatch) {
         let isFirst: Bool = exchange(&wasCalled, with: false)
-        if isFirst { output?.finishCall() }
+        output?.noteBatch(wasCalled: isFirst)
         let small: Int = WatchOutput.smallCount(of: batch.events)
         if small == batch.events.count { return sendInTurn(batch) }
         if let events: ByteBuffer = output?.beginWrite(of: batch, as: &text, by: self, wasCalled: isFirst) {
