@@ -85,16 +85,17 @@ extension ClusterHost {
     /// Accepts a proposal from a peer that believes this node leads.
     func accept(_ forward: ForwardedProposal, from peer: NodeID) {
         let inbox = inbox
-        let request = forward.request
+        let (request, id) = (forward.request, forward.group)
         // Count the operations here instead of trusting the peer: the count assigns the answers of a joined entry.
         let operations = group(forward.group)?.machine.answerCount(of: forward.payload) ?? 1
         var proposal = Proposal(payload: forward.payload, operations: operations, mayForward: false) { result in
-            inbox.post(.answer(to: peer, request: request, result: result), lane: .control)
+            let result = ForwardedResult(request: request, result: result)
+            inbox.post(.run { $0.send(result, of: id, to: peer) }, lane: .control)
         }
         if forward.wantsEach {
             proposal.eachCompletion = { answers in
                 let result: ForwardedResult = ForwardedResult(request: request, answers: answers)
-                inbox.post(.run { $0.outbox.add(result, to: peer) }, lane: .control)
+                inbox.post(.run { $0.send(result, of: id, to: peer) }, lane: .control)
             }
         }
         proposal.isUnordered = true
@@ -107,17 +108,37 @@ extension ClusterHost {
 
     // MARK: answers
 
+    /// Answers a peer's proposal, and tells it how far it must apply the log to show the effect.
+    private func send(_ result: ForwardedResult, of id: GroupID, to peer: NodeID) {
+        var result = result
+        if case .success = result.result, inbox.allows(FeatureLevel.appliedAnswers) {
+            result.applied = group(id)?.applier.applied ?? 0
+        }
+        outbox.add(result, to: peer)
+    }
+
     /// The leader answered a forwarded proposal.
     func finish(_ result: ForwardedResult) {
         guard let sent = forwarded.remove(request: result.request) else { return }
         if case .failure(.notLeader) = result.result {
             release(forwarded.takeBack(sent), of: sent.group)
         } else {
-            if let each = result.each { sent.proposal.answer(each: each) } else { sent.proposal.answer(result.result) }
+            forwarded.hold(HeldAnswer(result, to: sent, now: now))
             var isDone = false
             if case .success = result.result { isDone = true }
             release(forwarded.end(sent, isDone: isDone), of: sent.group)
         }
+    }
+
+    /// Passes on the leaders' answers whose effect this node can show, so that a client reads its own write here even
+    /// without a confirmation. A node that can't get the entry soon passes the answer on without it.
+    func deliverHeldAnswers() {
+        let due = forwarded.drainHeld { held in
+            guard let group = group(held.group) else { return true }
+            return held.applied <= group.applier.applied || held.deadline <= now || lacksEntries(group)
+                || handover != nil || membership.isDeparting
+        }
+        for answer in due { answer.deliver() }
     }
 
     /// Answers "unknown" to forwarded proposals whose result will never arrive.

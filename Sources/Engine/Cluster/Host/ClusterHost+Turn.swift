@@ -27,6 +27,7 @@ extension ClusterHost {
         handOver(turn)
         let unfinished = apply(in: turn)
         guard failure == nil else { return now + settings.tickInterval }
+        if forwarded.holdsAnswers { deliverHeldAnswers() }
         continueHandover()
         let running = groupsRemoved == removed ? turn : turn.filter(isRunning)
         handOver(running)

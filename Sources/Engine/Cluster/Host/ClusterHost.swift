@@ -235,6 +235,7 @@ public final class ClusterHost {
         let unknown = "the node is shutting down"
         for id in parked.groups { parked.take(of: id).fail(refusal) }
         forwarded.drain { _ in true }.map(\.proposal).fail(.unknown(unknown))
+        for answer in forwarded.drainHeld(where: { _ in true }) { answer.deliver() }
         forwarded.drainReturned().fail(refusal)
         for group in groups { group.failRequests(refusal, unknown: unknown) }
     }

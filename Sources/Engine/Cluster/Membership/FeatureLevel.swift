@@ -37,6 +37,9 @@ public enum FeatureLevel {
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 
+    /// Answers to forwarded proposals that name an applied index (tag 11 of the peers' messages).
+    static let appliedAnswers: UInt32 = 7
+
     /// Encodes the command that raises the level: `u8 16 | u32 level`, little endian.
     public static func command(raisingTo level: UInt32) -> [UInt8] {
         var writer = ByteWriter()

@@ -62,6 +62,8 @@ struct ForwardedResult {
     var result: Result<UInt64, RequestError>
     /// The answer of each command, if the proposal asked for them and was applied.
     var each: [CommandAnswer]?
+    /// A replica that has applied this entry shows the proposal's effect. 0 if the leader does not say.
+    var applied: LogIndex = 0
 }
 
 extension ForwardedResult {
@@ -86,7 +88,7 @@ extension ForwardedResult {
 enum PeerCodec {
     private enum Tag: UInt8 {
         case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
-        case forwardForEach = 9, forwardAnswers = 10
+        case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11
     }
 
     static func encode(
@@ -147,6 +149,10 @@ enum PeerCodec {
 
     static func encode(_ result: ForwardedResult, into writer: inout ByteWriter) {
         let start = writer.reserveLength()
+        if result.applied > 0 {
+            writer.write(Tag.forwardApplied.rawValue)
+            writer.write(result.applied)
+        }
         writer.write((result.each == nil ? Tag.forwardResult : Tag.forwardAnswers).rawValue)
         writer.write(result.request)
         if let each = result.each {
@@ -255,6 +261,12 @@ enum PeerCodec {
         case .forwardAnswers:
             guard let request = reader.read(UInt64.self), let each = decodeAnswers(&reader) else { return nil }
             return .forwardResult(ForwardedResult(request: request, result: .success(0), each: each))
+        case .forwardApplied:
+            guard let applied = reader.read(UInt64.self), reader.rest.first != Tag.forwardApplied.rawValue,
+                case .forwardResult(var result)? = decodeOne(reader.rest)
+            else { return nil }
+            result.applied = applied
+            return .forwardResult(result)
         case .heartbeat:
             return reader.isAtEnd ? .heartbeat : nil
         case .snapshot:

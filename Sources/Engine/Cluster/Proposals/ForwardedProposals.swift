@@ -15,8 +15,30 @@ struct SentProposal {
     fileprivate var replacedAt: UInt64?
 }
 
+/// A leader's answer that waits until this node has applied the write.
+struct HeldAnswer {
+    let group: GroupID
+    /// Halfway to the proposal's timeout, so that a known outcome never becomes an unknown one.
+    let deadline: UInt64
+    private let proposal: Proposal
+    private let result: ForwardedResult
+
+    init(_ result: ForwardedResult, to sent: SentProposal, now: UInt64) {
+        (group, proposal, self.result) = (sent.group, sent.proposal, result)
+        deadline = now + (sent.proposal.deadline - min(sent.proposal.deadline, now)) / 2
+    }
+
+    var applied: LogIndex { result.applied }
+
+    func deliver() {
+        if let each = result.each { proposal.answer(each: each) } else { proposal.answer(result.result) }
+    }
+}
+
 struct ForwardedProposals {
     private var sent: [SentProposal] = []
+    /// Their proposals still count against the bound on waiting writes.
+    private var held: [HeldAnswer] = []
     /// The ordering state of each group with unanswered proposals.
     private var orders: [GroupID: ForwardOrder] = [:]
     private var lastRequest: UInt64
@@ -24,7 +46,8 @@ struct ForwardedProposals {
     /// - Parameter seed: request numbers count up from here; differs between starts of a node.
     init(seed: UInt64) { lastRequest = seed }
 
-    var isEmpty: Bool { sent.isEmpty }
+    var isEmpty: Bool { sent.isEmpty && held.isEmpty }
+    var holdsAnswers: Bool { !held.isEmpty }
     var count: Int { sent.count }
     var commandCount: Int { sent.reduce(0) { $0 + $1.proposal.commandCount } }
 
@@ -62,6 +85,18 @@ struct ForwardedProposals {
             sent[position].replacedAt = isReplaced ? sent[position].replacedAt ?? now : nil
         }
         return drain { sent in sent.replacedAt.map { isOverdue(sent.leader, $0) } ?? false }
+    }
+
+    mutating func hold(_ answer: HeldAnswer) { held.append(answer) }
+
+    mutating func drainHeld(where isDue: (HeldAnswer) -> Bool) -> [HeldAnswer] {
+        var due: [HeldAnswer] = []
+        held.removeAll { answer in
+            guard isDue(answer) else { return false }
+            due.append(answer)
+            return true
+        }
+        return due
     }
 
     // MARK: order

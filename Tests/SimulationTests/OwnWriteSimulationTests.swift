@@ -1,0 +1,69 @@
+// A follower shows a forwarded write by the time that it answers, and never turns a known outcome into an unknown one.
+import Broker
+import Cluster
+import KeyValue
+import Storage
+import StrataNode
+import SuiteTraits
+import Testing
+
+@Suite(.shared) struct OwnWriteSimulationTests {
+    private static let second: UInt64 = 1_000_000_000
+
+    private func follower(of cluster: SimulatedCluster) throws -> SimulatedNode {
+        cluster.world.run(for: 3 * Self.second)
+        let leader = try #require(cluster.leader)
+        return try #require(cluster.nodes.first { $0 !== leader })
+    }
+
+    /// Writes keys in both forms, and counts those that the follower's store lacks at the moment of the answer.
+    private func unseenWrites(seed: UInt64, level: UInt32) throws -> Int {
+        let cluster = try SimulatedCluster(seed: seed, featureLevel: level)
+        let node = try #require(try follower(of: cluster).node)
+        let store = try #require(node.store)
+        return try (0..<100).count { number in
+            let key = Array("key\(number)".utf8)
+            let isUnseen: @Sendable () -> Bool = { (try? store.get(key)) == nil }
+            return try cluster.answer { (done: @escaping SimulatedCluster.Completion<Bool>) in
+                guard number >= 50 else {
+                    return node.keyValue.put(key: key, value: [1]) { done($0.map { _ in isUnseen() }) }
+                }
+                let put = KeyTransaction(then: [.put(KeyPut(key: key, value: [1]))])
+                node.keyValue.perform(.transaction(put), session: nil, consistency: .linearizable) {
+                    done($0.map { _ in isUnseen() })
+                }
+            }.get()
+        }
+    }
+
+    @Test(arguments: 0..<4 as Range<UInt64>) func aFollowerShowsTheWriteThatItAnswers(seed: UInt64) throws {
+        #expect(try unseenWrites(seed: seed, level: FeatureLevel.supported) == 0)
+    }
+
+    @Test func anOlderLevelGetsAnswersWithoutAnIndex() throws {
+        #expect(try unseenWrites(seed: 0, level: 6) > 0)
+    }
+
+    @Test func aFollowerKnowsTheTopicThatItCreated() throws {
+        let cluster = try SimulatedCluster(seed: 2)
+        cluster.world.run(for: 3 * Self.second)
+        for number in 0..<12 {
+            let node = try #require(cluster.nodes[number % 3].node)
+            let (name, topics) = ("topic\(number)", node.topics)
+            let isKnown = try cluster.answer { (done: @escaping SimulatedCluster.Completion<Bool>) in
+                node.broker.createTopic(NewTopic(name: name, partitions: 1), ifNotExists: false) {
+                    done($0.map { topics.record(name) != nil })
+                }
+            }
+            #expect(isKnown == .success(true))
+        }
+    }
+
+    @Test func aFollowerWithAStalledDiskStillReportsSuccess() throws {
+        let cluster = try SimulatedCluster(seed: 0)
+        let follower = try follower(of: cluster)
+        follower.diskStalledUntil = cluster.world.now + 60 * Self.second
+        let answer = try cluster.answer { follower.node?.keyValue.put(key: [1], value: [1], completion: $0) }
+        #expect(answer == .success(1))
+    }
+}
