@@ -87,15 +87,13 @@ struct NumberedKeys {
         #expect(try keys.idle() == 0)
     }
 
-    @Test func theWorkWaitsWhileTheDiskIsNearlyFull() throws {
+    @Test func deletesFreeSpaceOnANearlyFullDisk() throws {
         try keys.put(0..<1500)
         try store.flush()
         try keys.delete(0..<1490)
         try store.flush()
-        system.capacityBytes = 512 << 10
-        #expect(try keys.idle() == 0)
-        system.capacityBytes = nil
-        try keys.idle(calls: 10)
+        system.capacityBytes = Int(store.activity.fileBytes) + 4096
+        try keys.idle()
         #expect(try entries() == 10)
     }
 

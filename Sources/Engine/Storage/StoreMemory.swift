@@ -15,6 +15,8 @@ public struct StoreMemory: Sendable, Hashable {
     public var pinnedBytes = 0
     /// The capacity of the hash log's write buffer.
     public var bufferBytes = 0
+    /// About the disk space that applied entries will take when they are written out.
+    package var unwrittenBytes: Int = 0
 
     /// The sum of table, cache, pinned and buffer bytes.
     public var usedBytes: Int { tableBytes + cacheBytes + pinnedBytes + bufferBytes }
@@ -29,7 +31,8 @@ extension LSMStore {
         let active = view.active.list.usedBytes + memtableIndexBytes.load(ordering: .relaxed)
         return StoreMemory(
             budgetBytes: options.memoryBudgetBytes, tableBytes: sealed + active, cacheBytes: cache.usedBytes,
-            cacheCapacityBytes: cache.capacityBytes, pinnedBytes: view.version.pinnedBytes)
+            cacheCapacityBytes: cache.capacityBytes, pinnedBytes: view.version.pinnedBytes,
+            unwrittenBytes: view.sealed.reduce(view.active.list.usedBytes) { $0 + $1.table.list.usedBytes })
     }
 }
 
@@ -40,6 +43,8 @@ extension HashLogStore {
 
 extension HashLogStore.State {
     var memory: StoreMemory {
-        StoreMemory(tableBytes: index.memoryBytes + reservedKeys.memoryBytes, bufferBytes: buffer.capacity)
+        StoreMemory(
+            tableBytes: index.memoryBytes + reservedKeys.memoryBytes, bufferBytes: buffer.capacity,
+            unwrittenBytes: buffer.count)
     }
 }

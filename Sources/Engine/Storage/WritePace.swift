@@ -22,19 +22,25 @@ struct WritePace: Sendable {
         return true
     }
 
+    /// True for every 16th idle call, which looks at the disk's free space.
+    var isSpaceCheckDue: Bool { calls % 16 == 0 }
+
     /// Whether the last period was quiet, and no load has begun since.
     func isQuiet(at sequence: UInt64) -> Bool {
         quietSequence.map { sequence - $0 <= UInt64(Self.periodCalls) } ?? false
     }
 }
 
-/// Whether the disk has room for work that could also wait. Such work must not fail a store whose disk is nearly full.
+/// Whether a rewrite that could also wait stays out of the disk's reserve, with a margin for the writes beside it.
 func hasRoom(toRewrite bytes: UInt64, in directory: String, _ fileSystem: any FileSystem) -> Bool {
-    let reserveBytes: UInt64 = 1 << 20
-    do throws(FileIOError) {
-        guard let space = try fileSystem.space(at: directory) else { return true }
-        return space.freeBytes >= 2 * bytes + reserveBytes
-    } catch {
-        return false
+    // The next write reports a failing disk.
+    guard let space = try? fileSystem.space(at: directory) else { return true }
+    return space.freeBytes(beyond: space.reserveBytes) >= bytes + min(bytes, space.reserveBytes)
+}
+
+extension StorageError {
+    /// A write was not made because it would leave the logs on the same disk no space.
+    static func exceedsScratchSpace(in directory: String) -> StorageError {
+        .io(FileIOError(operation: .write, path: directory, reason: .noSpace, detail: "the disk is nearly full"))
     }
 }

@@ -210,5 +210,12 @@ struct SimulatedDisk: Sendable {
     }
 
     /// Bytes of all files, for the capacity.
-    var usedBytes: Int { nodes.reduce(0) { $0 + $1.content.count } }
+    /// As on a real disk, a file takes space while it has a name or is open.
+    var usedBytes: Int {
+        var isUsed = nodes.map { $0.handles > 0 }
+        for node in nodes {
+            for entry in node.entries { isUsed[entry.node] = true }
+        }
+        return nodes.indices.reduce(0) { isUsed[$1] ? $0 + nodes[$1].content.count : $0 }
+    }
 }

@@ -8,6 +8,16 @@ extension HashLogStore {
     static let deletedBytesMin: UInt64 = 64 << 10
     /// Live bytes that may be copied for each byte of deletes that is dropped.
     static let copiesPerDelete: UInt64 = 4
+    /// On a tight disk, a file with this share of dead bytes is merged.
+    private static let deadShareWhileTight: Double = 1.0 / 32
+
+    /// Nil if the disk has no limit, or does not answer. The next write reports a failing disk.
+    var diskSpace: DiskSpace? { try? fileSystem.space(at: directory) }
+
+    /// The share of dead bytes from which a file is merged.
+    func deadShareMin(on space: DiskSpace?) -> Double {
+        space?.isTight == true ? min(options.mergeDeadShare, Self.deadShareWhileTight) : options.mergeDeadShare
+    }
 
     /// Shrinks the index by one step, or seals a mostly dead active file; returns false if neither is due.
     func giveBack(_ maintenance: inout Maintenance) -> Bool {
@@ -17,9 +27,11 @@ extension HashLogStore {
                 try state.index.shrink()
             }
             if didShrink { return true }
-            guard maintenance.pace.endsPeriod(at: lastSequence), maintenance.pace.isQuiet(at: lastSequence),
-                let file = state.withLock({ $0.files[$0.active] }), isWorthSealing(file),
-                hasRoom(toRewrite: file.liveBytes + file.tombstoneBytes, in: directory, fileSystem)
+            let isQuiet = maintenance.pace.endsPeriod(at: lastSequence) && maintenance.pace.isQuiet(at: lastSequence)
+            guard maintenance.pace.isSpaceCheckDue else { return false }
+            let space = diskSpace
+            guard isQuiet || space?.isTight == true, let file = state.withLock({ $0.files[$0.active] }),
+                isWorthSealing(file, on: space)
             else { return false }
             try closeActiveFile()
             return true
@@ -29,18 +41,16 @@ extension HashLogStore {
         }
     }
 
-    private func isWorthSealing(_ file: FileState) -> Bool {
+    private func isWorthSealing(_ file: FileState, on space: DiskSpace?) -> Bool {
         let dead: UInt64 = file.bytes - file.liveBytes
-        return file.tombstoneBytes > 0 && dead >= Self.deletedBytesMin
-            && Double(dead) >= options.mergeDeadShare * Double(file.bytes)
+        return (file.tombstoneBytes > 0 || space?.isTight == true) && dead >= Self.deletedBytesMin
+            && Double(dead) >= deadShareMin(on: space) * Double(file.bytes)
     }
 
     /// The result of `pickFileToPurge`, if the disk has room for its copy: a purge may free nothing at first.
     func fileToPurge() -> UInt32? {
         let file: FileState? = state.withLock { state in pickFileToPurge(state).flatMap { state.files[$0] } }
-        guard let file, hasRoom(toRewrite: file.liveBytes + file.tombstoneBytes, in: directory, fileSystem) else {
-            return nil
-        }
+        guard let file, file.liveBytes + file.tombstoneBytes <= diskSpace?.scratchBytes ?? .max else { return nil }
         return file.data.number
     }
 

@@ -29,7 +29,8 @@ extension HashLogStore {
     private static let victimsMax = 16
 
     func hasMergeWork() -> Bool {
-        state.withLock { !pickVictims($0).isEmpty } || fileToPurge() != nil
+        let space = diskSpace
+        return state.withLock { !pickVictims($0, on: space).isEmpty } || fileToPurge() != nil
     }
 
     func mergeStep(_ maintenance: inout Maintenance) throws(StorageError) {
@@ -59,8 +60,10 @@ extension HashLogStore {
         try? fileSystem.remove(path(.data(output.number)))
     }
 
-    /// The files that are worth merging into one, or none.
-    private func pickVictims(_ state: borrowing State) -> [UInt32] {
+    /// The files that are worth merging into one, as far as the disk has space for that one.
+    private func pickVictims(_ state: borrowing State, on space: DiskSpace?) -> [UInt32] {
+        let scratch = space?.scratchBytes ?? .max
+        let shareMin = deadShareMin(on: space)
         let settled = state.files.keys.sorted().compactMap { number in
             state.files[number].flatMap { $0.isSettled ? $0 : nil }
         }
@@ -76,7 +79,7 @@ extension HashLogStore {
             let all = file.bytes - UInt64(DataFile.headerBytes)
             return all == 0 ? 1 : 1 - Double(min(kept(file), all)) / Double(all)
         }
-        let dead = settled.filter { deadShare($0) >= options.mergeDeadShare }
+        let dead = settled.filter { deadShare($0) >= shareMin && kept($0) <= scratch }
             .sorted { (deadShare($0), $1.data.number) > (deadShare($1), $0.data.number) }
         let small = settled.filter { file in
             file.bytes < UInt64(options.fileBytes / 8) && !dead.contains { $0.data.number == file.data.number }
@@ -85,7 +88,7 @@ extension HashLogStore {
         var victims: [UInt32] = []
         var bytes: UInt64 = 0
         var (low, high) = (UInt64.max, UInt64(0))
-        for file in dead + small where victims.count < Self.victimsMax {
+        for file in dead + small where victims.count < Self.victimsMax && bytes + kept(file) <= scratch {
             let span = (min(low, file.data.baseSequence), max(high, file.sequenceMax))
             if !victims.isEmpty, bytes + kept(file) > UInt64(options.fileBytes) || span.1 - span.0 >= 1 << 32 {
                 continue
@@ -103,8 +106,9 @@ extension HashLogStore {
         var draft: (number: UInt32, base: UInt64, victims: [UInt32], droppable: UInt64)?
         var purged: UInt64 = 0
         let affordable: UInt32? = fileToPurge()
+        let space = diskSpace
         try state.withLock { (state) throws(StorageError) in
-            var victims: [UInt32] = pickVictims(state)
+            var victims: [UInt32] = pickVictims(state, on: space)
             let isPurge: Bool = victims.isEmpty
             if isPurge, let file = pickFileToPurge(state), file == affordable { victims = [file] }
             guard !victims.isEmpty else { return }

@@ -156,7 +156,7 @@ public final class HashLogStore: KeyValueStore {
 
 extension StorageError {
     /// True when the call can be made again once there is space: no sync failed, so nothing was lost.
-    var isOnlyLackOfSpace: Bool {
+    package var isOnlyLackOfSpace: Bool {
         guard case .io(let cause) = self else { return false }
         return cause.reason == .noSpace && cause.operation != .sync && cause.operation != .syncDirectory
     }

@@ -42,6 +42,9 @@ public struct LSMOptions: Sendable, Hashable {
     /// A table is synced whenever this many bytes were written, so that a log's sync on the same disk never waits for a
     /// whole table. With nil it is synced once, at its end.
     package var tableSyncBytes: UInt64?
+    /// Whether the store shares its disk with logs that must not run out of space. If so, applied entries wait in
+    /// memory instead of taking the last free bytes.
+    package var leavesSpaceForLogs: Bool = false
 
     /// The smallest allowed `memtableBytes`.
     public static let memtableBytesMin = 16 << 10

@@ -17,27 +17,49 @@ extension LSMStore {
                 throw failure
             }
             if let oldest = view.sealed.first {
+                if maintenance.flushLacksSpace, try purgeStep(&maintenance) { return true }
                 try writeOut(oldest, &maintenance)
                 return true
             }
             if mayWait { return false }
             if maintenance.job != nil {
-                try advance(&maintenance)
+                // Other writers may have taken the space that the compaction began with.
+                if let space = diskSpace, space.freeBytes < space.reserveBytes {
+                    maintenance.job.take()?.abandon()
+                } else {
+                    try advance(&maintenance)
+                }
                 return true
             }
             if maintenance.compactionPause > 0 {
                 maintenance.compactionPause -= 1
                 return false
             }
-            var plan: CompactionPlan? = CompactionPlan.next(view.version, options: options)
-            if plan == nil { plan = planForDeletes(view.version, &maintenance) }
-            if let plan {
-                try begin(plan, view.version, &maintenance)
-                return true
-            }
-            guard maintenance.pace.endsPeriod(at: lastSequence) else { return false }
-            return sealForDeletes(view.version, isQuiet: maintenance.pace.isQuiet(at: lastSequence))
+            return try beginNextWork(view.version, &maintenance)
         }
+    }
+
+    /// Begins a compaction, or frees disk space, or seals a memtable for its deletes. Returns false if none is due.
+    private func beginNextWork(_ version: Version, _ maintenance: inout Maintenance) throws(StorageError) -> Bool {
+        let due = CompactionPlan.next(version, options: options)
+        let plan = due ?? planForDeletes(version, &maintenance)
+        let fits = plan.map {
+            $0.isMove(in: version, options: options) || hasRoom(toRewrite: $0.inputBytes, in: directory, fileSystem)
+        }
+        compactionLacksSpace.store(due != nil && fits == false, ordering: .relaxed)
+        if let plan, fits == true {
+            try begin(plan, version, &maintenance)
+            return true
+        }
+        // Calls with work don't advance the pace, so the check stays due until a purge has ended.
+        if maintenance.pace.isSpaceCheckDue {
+            let isTight = diskSpace?.using(UInt64(memory.unwrittenBytes)).isTight == true
+            if isTight || fits == false, try purgeStep(&maintenance) { return true }
+            if isTight, sealForSpace(&maintenance) { return true }
+        }
+        maintenance.purge.noteIdleCall()
+        guard maintenance.pace.endsPeriod(at: lastSequence) else { return false }
+        return sealForDeletes(version, isQuiet: maintenance.pace.isQuiet(at: lastSequence))
     }
 
     /// Postpones or resumes compaction.
@@ -127,16 +149,22 @@ extension LSMStore {
     }
 
     private func install(_ job: consuming CompactionJob, _ maintenance: inout Maintenance) throws(StorageError) {
-        let inputs = job.plan.inputs + job.plan.overlapping
+        try replace(job.plan.inputs + job.plan.overlapping, with: job.outputs, in: job.plan.outputLevel, &maintenance)
+    }
+
+    /// Publishes new tables in place of others, and removes the files of those.
+    func replace(
+        _ inputs: [Table], with outputs: [Table], in level: Int, _ maintenance: inout Maintenance
+    ) throws(StorageError) {
         var edit = VersionEdit()
-        edit.added = job.outputs.map { $0.metadata }
+        edit.added = outputs.map { $0.metadata }
         edit.removed = inputs.map { $0.metadata.number }
         let removed = edit.removed
-        let installed = job.outputs.map { PlacedTable(level: job.plan.outputLevel, table: $0) }
-        try publish(edit, adding: job.outputs, &maintenance) { view in
+        let installed = outputs.map { PlacedTable(level: level, table: $0) }
+        try publish(edit, adding: outputs, &maintenance) { view in
             view.with(version: view.version.applying(adding: installed, removing: removed))
         }
-        maintenance.compactedBytes += job.outputs.reduce(0) { $0 + $1.metadata.fileSize }
+        maintenance.compactedBytes += outputs.fileBytes
         // Readers hold the files open; a name that can't be removed now goes when the store is opened again.
         for number in removed { try? fileSystem.remove(path(.table(number))) }
     }

@@ -19,12 +19,8 @@ extension LSMStore {
         let plan: CompactionPlan? = CompactionPlan.forDeletes(
             version, rule: DeleteRule(version, isQuiet: search.isQuiet), stripes: SnapshotStripes(living),
             options: options)
-        guard let plan else {
-            maintenance.emptySearch = search
-            return nil
-        }
-        let bytes: UInt64 = (plan.inputs + plan.overlapping).reduce(0) { $0 + $1.metadata.fileSize }
-        return hasRoom(toRewrite: bytes, in: directory, fileSystem) ? plan : nil
+        if plan == nil { maintenance.emptySearch = search }
+        return plan
     }
 
     /// Seals the active memtable before it is full, if its deletes are worth the flush and the compaction of level 0.
@@ -44,8 +40,13 @@ extension LSMStore {
             deleted &+= table.entries(in: ranges, atMost: needed)
         }
         guard deleted >= needed, hasRoom(toRewrite: bytes, in: directory, fileSystem) else { return false }
-        return writer.withLock { (writer) -> Bool in
-            guard writer.active === table else { return false }
+        return sealEarly(table)
+    }
+
+    /// Seals a memtable that is not full, if it is still the active one and has entries. Returns whether it did.
+    func sealEarly(_ table: MemTable) -> Bool {
+        writer.withLock { (writer) -> Bool in
+            guard writer.active === table, !table.list.isEmpty else { return false }
             do throws(StorageError) {
                 try seal(&writer, roomFor: 0)
                 return true

@@ -26,28 +26,34 @@ extension LSMStore {
         }
     }
 
-    func writeOut(_ sealed: SealedMemTable, _ maintenance: inout Maintenance) throws(StorageError) {
-        let number = maintenance.state.nextNumber
-        maintenance.state.nextNumber += 1
-        let table: Table
+    func writeOut(_ oldest: SealedMemTable, _ maintenance: inout Maintenance) throws(StorageError) {
+        var memtables = [oldest]
+        if maintenance.flushLacksSpace {
+            let (active, deletes) = writer.withLock { ($0.active, $0.counts.deletes) }
+            if deletes > 0 { _ = sealEarly(active) }
+            memtables = currentSuperVersion().sealed
+        }
+        let (newest, count) = (memtables.last ?? oldest, memtables.count)
+        // Nothing is freed before its deletes are flushed, so a flush may always take half of what is left.
+        let space = options.leavesSpaceForLogs ? diskSpace : nil
+        let bytesMax = space.map { max($0.scratchBytes, $0.freeBytes / 2) } ?? .max
+        let tables: [Table]
         do throws(StorageError) {
-            table = try makeTable(sealed, number: number, store: maintenance.state.store)
-        } catch {
-            // Recovery removes it too; this only gives the space back early, so its own failure changes nothing.
-            try? fileSystem.remove(path(.table(number)))
-            // A failed sync may have lost pages of other files and names as well; see FileIO's File.sync().
-            if case .io(let cause) = error, cause.operation == .sync || cause.operation == .syncDirectory {
-                stop(error, &maintenance)
+            tables = try writeTable(level: 0, &maintenance) { (builder) throws(StorageError) in
+                try add(memtables.map(\.table), to: &builder, bytesMax: bytesMax)
             }
+            maintenance.flushLacksSpace = false
+        } catch {
+            maintenance.flushLacksSpace = error.isOnlyLackOfSpace
+            if error.isOnlyLackOfSpace { maintenance.job.take()?.abandon() }
             throw error
         }
-        let edit = edit(upTo: sealed, adding: [table.metadata])
-        try publish(edit, adding: [table], &maintenance) { view in
+        try publish(edit(upTo: newest, adding: tables.map(\.metadata)), adding: tables, &maintenance) { view in
             SuperVersion(
-                active: view.active, sealed: Array(view.sealed.dropFirst()),
-                version: view.version.applying(adding: [PlacedTable(level: 0, table: table)], removing: []))
+                active: view.active, sealed: Array(view.sealed.dropFirst(count)),
+                version: view.version.applying(adding: tables.map { PlacedTable(level: 0, table: $0) }, removing: []))
         }
-        publishFlushed(sealed.applied)
+        publishFlushed(newest.applied)
     }
 
     private func edit(upTo sealed: SealedMemTable, adding tables: [TableMetadata]) -> VersionEdit {
@@ -58,37 +64,55 @@ extension LSMStore {
         return edit
     }
 
-    /// Writes a memtable's visible versions into a new table, then syncs the file and the directory.
-    private func makeTable(_ sealed: SealedMemTable, number: UInt64, store: UInt64) throws(StorageError) -> Table {
+    /// Writes a new table, then syncs the file and the directory. Returns no table if `fill` adds no entry.
+    func writeTable(
+        level: Int, _ maintenance: inout Maintenance, _ fill: (inout TableBuilder) throws(StorageError) -> Void
+    ) throws(StorageError) -> [Table] {
+        let (number, store) = (maintenance.state.nextNumber, maintenance.state.store)
+        maintenance.state.nextNumber += 1
         let space = TableSpace(
             directory: directory, fileSystem: fileSystem, options: options, store: store, cache: cache)
-        let file = try space.create(number)
-        var builder = space.builder(file, number)
-        try add(sealed.table, to: &builder)
-        let summary = try builder.finish()
-        try disk { () throws(FileIOError) in try fileSystem.syncDirectory(directory) }
-        return try Table(
-            file, metadata: TableMetadata(number: number, level: 0, summary: summary), store: store,
-            cache: cache)
+        var tables: [Table] = []
+        // Recovery removes it too; this only gives the space back early, so its own failure changes nothing.
+        defer { if tables.isEmpty { try? fileSystem.remove(space.path(number)) } }
+        do throws(StorageError) {
+            let file = try space.create(number)
+            var builder = space.builder(file, number)
+            try fill(&builder)
+            if builder.isEmpty { return [] }
+            let metadata = TableMetadata(number: number, level: level, summary: try builder.finish())
+            try disk { () throws(FileIOError) in try fileSystem.syncDirectory(directory) }
+            tables = [try Table(file, metadata: metadata, store: store, cache: cache)]
+            return tables
+        } catch {
+            // A failed sync may have lost pages of other files and names as well; see FileIO's File.sync().
+            if case .io(let cause) = error, cause.operation == .sync || cause.operation == .syncDirectory {
+                stop(error, &maintenance)
+            }
+            throw error
+        }
     }
 
-    private func add(_ memtable: MemTable, to builder: inout TableBuilder) throws(StorageError) {
+    /// Adds the visible versions of memtables.
+    private func add(_ memtables: [MemTable], to builder: inout TableBuilder, bytesMax: UInt64) throws(StorageError) {
         // Readers without a snapshot that may still see an older version hold the memtable itself.
         let stripes = SnapshotStripes(snapshots.all)
         var rule = GarbageRule(stripes)
-        let deletes = SurvivingDeletes(memtable.deletes.fragments.map { [$0] } ?? [], stripes) { _, _ in false }
+        let deletes = SurvivingDeletes(memtables.compactMap { $0.deletes.fragments }, stripes) { _, _ in false }
         let hasDeletes = !deletes.isEmpty
         defer { writtenOut.store(0, ordering: .relaxed) }
-        var node = memtable.list.firstNode
-        while node != 0 {
-            let key = memtable.list.key(of: node)
-            writtenOut.store(Int(builder.bytesWritten), ordering: .relaxed)
-            let trailer = memtable.list.trailer(of: node)
+        var merge = RunMerge(memtables: memtables, tables: [], keepsBlocks: false)
+        try merge.seekToFirst()
+        while merge.isValid {
+            let (key, trailer, written) = (merge.key, merge.trailer, builder.bytesWritten)
+            writtenOut.store(Int(written), ordering: .relaxed)
             let isCovered = hasDeletes && deletes.cover(key, sequence: trailer >> 8)
             if !isCovered, rule.keeps(key, trailer: trailer, isBottom: { _ in false }) {
-                try builder.add(key: key, trailer: trailer, value: memtable.list.value(of: node))
+                let value = merge.value
+                guard written + UInt64(value.count) <= bytesMax else { throw .exceedsScratchSpace(in: directory) }
+                try builder.add(key: key, trailer: trailer, value: value)
             }
-            node = memtable.list.node(after: node)
+            try merge.advance()
         }
         builder.add(rangeDeletes: deletes.output(from: nil, to: nil))
     }

@@ -10,11 +10,13 @@ extension LSMStore {
     public var needsBackpressure: Bool {
         sealedCount.load(ordering: .relaxed) >= options.sealedMemtablesMax
             || level0Count.load(ordering: .relaxed) >= options.level0Stop
+                && !compactionLacksSpace.load(ordering: .relaxed)
     }
 
     /// Returns how long to wait after applying a batch of `bytes` bytes; 0 while flushes and compactions keep up.
     public func writeDelayNanoseconds(bytes: Int) -> UInt64 {
         var rate = delayPerByte.load(ordering: .relaxed)
+        if rate > 0, compactionLacksSpace.load(ordering: .relaxed) { rate = 0 }
         if sealedCount.load(ordering: .relaxed) > 0 { rate = max(rate, overlapDelayPerByte.load(ordering: .relaxed)) }
         return rate == 0 ? 0 : UInt64(max(0, bytes)) &* rate >> Self.delayFraction
     }

@@ -33,6 +33,8 @@ public final class LSMStore: KeyValueStore {
     let sealedCount = Atomic<Int>(0)
     let level0Count = Atomic<Int>(0)
     let isCompactionPutOff = Atomic(false)
+    /// A compaction is due that the disk has no space for. Writers don't wait for it then: only their deletes can help.
+    let compactionLacksSpace: Atomic<Bool> = Atomic(false)
     /// The hash index size of the last sealed memtable, used as an estimate for the active one.
     let memtableIndexBytes = Atomic<Int>(0)
     /// Nanoseconds of delay per byte written, with 10 fractional bits.
@@ -72,6 +74,9 @@ public final class LSMStore: KeyValueStore {
         var pace: WritePace = WritePace()
         /// The last search for deletes, if it found nothing and the tables have not changed since.
         var emptySearch: DeleteSearch?
+        var purge: PurgeRound = PurgeRound()
+        /// The last flush found no space. The next one merges all memtables, so that newer deletes make it smaller.
+        var flushLacksSpace: Bool = false
         var lock: any DirectoryLock
 
         init(manifest: Manifest, state: ManifestState, lock: any DirectoryLock) {

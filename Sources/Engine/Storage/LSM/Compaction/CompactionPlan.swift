@@ -10,6 +10,9 @@ struct CompactionPlan {
     /// Tables of `outputLevel` that overlap the inputs.
     let overlapping: [Table]
 
+    /// The size of all tables that are read, which the output hardly exceeds.
+    var inputBytes: UInt64 { (inputs + overlapping).fileBytes }
+
     /// The next compaction that is due, if any.
     static func next(_ version: Version, options: LSMOptions) -> CompactionPlan? {
         let targets = LevelTargets(version, options: options)
@@ -115,6 +118,8 @@ struct CompactionPlan {
 }
 
 extension [Table] {
+    var fileBytes: UInt64 { reduce(0) { $0 + $1.metadata.fileSize } }
+
     /// The tables of one level that overlap the key range which these tables span.
     func overlapping(_ others: [Table]) -> [Table] {
         guard let first = others.first?.metadata else { return [] }

@@ -124,6 +124,18 @@ final class Table: Sendable {
         return Double(row) / Double(max(1, indexView.value.count))
     }
 
+    /// The data block that holds the byte at `share` of all data, from 0 to 1.
+    func block(atShare share: Double) throws(StorageError) -> Int {
+        let position = UInt64(share * Double(dataEnd))
+        var walk = TableWalk()
+        var (low, high) = (0, blockCount - 1)
+        while low < high {
+            let middle = (low + high + 1) / 2
+            if try handle(middle, keeping: true, &walk).offset <= position { low = middle } else { high = middle - 1 }
+        }
+        return low
+    }
+
     /// Parts that the index consists of; 0 when it is one block.
     var indexParts: Int { partEnds?.count ?? 0 }
 

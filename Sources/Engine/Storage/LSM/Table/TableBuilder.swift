@@ -54,6 +54,8 @@ struct TableBuilder: ~Copyable {
     /// Bytes of the file so far.
     var bytesWritten: UInt64 { position + UInt64(pending.count) }
 
+    var isEmpty: Bool { properties.entries == 0 }
+
     /// True when `key` is not the key that was added last.
     func startsNewKey(_ key: UnsafeRawBufferPointer) -> Bool {
         properties.entries == 0 || compare(lastKey.bytes, key) != 0

@@ -1,0 +1,23 @@
+// The reserve is the last part of a disk. New data stays out of it, so that deletions have space to work in. Logs and
+// stores share these thresholds; Docs/Decisions/0022-the-way-out-of-a-full-disk.md has the reasons.
+
+extension DiskSpace {
+    package static let reserveBytesMax: UInt64 = 256 << 20
+
+    /// The reserve: 1/20 of the disk, up to ``reserveBytesMax``.
+    package var reserveBytes: UInt64 { min(Self.reserveBytesMax, totalBytes / 20) }
+
+    /// Whether the reserve is near, so that dead data is worth removing at almost any cost.
+    package var isTight: Bool { freeBytes < 2 * reserveBytes }
+
+    /// The most bytes of one file that is written to free others. The rest stays for logs, whose writes must not fail.
+    package var scratchBytes: UInt64 { freeBytes(beyond: reserveBytes / 4) }
+
+    /// The free bytes that remain after `bytes` more are used.
+    package func freeBytes(beyond bytes: UInt64) -> UInt64 { freeBytes - min(freeBytes, bytes) }
+
+    /// The space after `bytes` more are used.
+    package func using(_ bytes: UInt64) -> DiskSpace {
+        DiskSpace(freeBytes: freeBytes(beyond: bytes), totalBytes: totalBytes)
+    }
+}
