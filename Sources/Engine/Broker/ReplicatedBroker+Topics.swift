@@ -8,6 +8,7 @@ extension ReplicatedBroker {
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         if let error = check(topic) { return completion(.failure(error)) }
+        if topics.record(topic.name) == nil, let error = refusalOfPartitions { return completion(.failure(error)) }
         // While older members can't read that command, a topic with default options uses the old command.
         let isPlain = topic.replicationFactor == 0 && topic.initialSettings == TopicSettings()
         let old = ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions)
@@ -18,6 +19,9 @@ extension ReplicatedBroker {
             }
         }
     }
+
+    /// Even empty partitions have files, which must not take the last of a full disk.
+    private var refusalOfPartitions: RequestError? { inbox.diskRoom == .full ? disk.refusal : nil }
 
     private func check(_ topic: NewTopic) -> RequestError? {
         BrokerLimits.check(topic: topic.name, partitions: topic.partitions) ?? BrokerLimits.check(access: topic.name)
@@ -58,6 +62,7 @@ extension ReplicatedBroker: TopicAdministration {
         if let error = BrokerLimits.check(topic: name, partitions: count) ?? BrokerLimits.check(access: name) {
             return completion(.failure(error))
         }
+        if let error = refusalOfPartitions { return completion(.failure(error)) }
         find(name, completion) { [self] in
             propose(.topics(.addPartitions(id: $0.id, count: count)), completion: completion)
         }

@@ -43,9 +43,13 @@ extension ReplicatedGroups {
         let refuse: @Sendable (Result<Void, RequestError>) -> Void = { result in
             for commit in commits { answers.set(commit.place, result) }
         }
-        lead(group, refuse) { groups, leadership -> Result<(UInt64, [Int: RequestError]), RequestError> in
+        lead(group, refuse) { [self] groups, leadership -> Result<(UInt64, [Int: RequestError]), RequestError> in
             var fenced: [Int: RequestError] = [:]
             for commit in commits {
+                if let full = refusal(ofAdding: commit.offsets, to: group, in: groups) {
+                    fenced[commit.place] = full
+                    continue
+                }
                 guard let member = commit.commit.member else { continue }
                 let name = GroupMemberName(group: group, member: member)
                 fenced[commit.place] = RequestError.refusal { () throws(GroupError) in
@@ -75,8 +79,9 @@ extension ReplicatedGroups {
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         resolve(offsets, completion) { [self] offsets in
-            order(group, completion) { _, leadership in
-                .success(.setOffsets(OffsetCommit(group: group, offsets: offsets, time: leadership.time)))
+            order(group, completion) { [self] groups, leadership in
+                if let full = refusal(ofAdding: offsets, to: group, in: groups) { return .failure(full) }
+                return .success(.setOffsets(OffsetCommit(group: group, offsets: offsets, time: leadership.time)))
             }
         }
     }

@@ -58,6 +58,8 @@ extension ReplicatedGroups {
         do throws(StorageError) {
             while try coordinator.store.performMaintenance() {}
         } catch {
+            // The next poll tries again.
+            if error.isOnlyLackOfSpace { return }
             let reason = "the store's background work failed: \(error)"
             let isNodes = error.scope == .node
             inbox.post(

@@ -97,10 +97,11 @@ public final class ReplicatedGroups: ConsumerGroupService {
                 return postpone(.notLeader(leader: nil))
             }
             guard let coordinator = coordinator(id) else { return postpone(Self.opening) }
-            let isTaken = blocking.offer {
+            let isTaken = blocking.offer { [self] in
                 do throws(StorageError) {
                     let decision = try coordinator.lead(term: term) { groups, leadership in
                         leadership.refusal(ofName: group, in: groups).map { .failure($0) }
+                            ?? refusal(ofAdding: [], to: group, in: groups).map { .failure($0) }
                             ?? decide(groups, &leadership)
                     }
                     switch decision {

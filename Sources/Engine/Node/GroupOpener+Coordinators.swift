@@ -27,13 +27,15 @@ extension GroupOpener {
         _ partition: HeldPartition, _ files: GroupFiles, damage: String?
     ) throws(NodeError) -> OpenedCoordinator {
         var stores = options.storage
-        stores.lsm.memtableBytes = min(stores.lsm.memtableBytes, Self.memtableBytes)
+        // All coordinators together must fit into the reserve of a small disk.
+        let share = max(Int(options.reserveBytes / 64), LSMOptions.memtableBytesMin)
+        stores.lsm.memtableBytes = min(stores.lsm.memtableBytes, Self.memtableBytes, share)
         stores.lsm.memoryBudgetBytes = Self.memoryBudgetBytes
         stores.lsm.memtableHashIndex = false
         // Coordinators always use the LSM engine, whichever engine the key-value group uses.
         let place = StorePlace(
             folder: "\(options.directory)/\(partition.title)", engine: .lsm, options: stores,
-            logRetainedBytesMax: Self.logRetainedBytes, check: Coordinator.check)
+            logRetainedBytesMax: min(Self.logRetainedBytes, options.reserveBytes / 16), check: Coordinator.check)
         try onDisk { () throws(FileIOError) in
             try fileSystem.createDirectory(place.folder)
             try fileSystem.syncDirectory(options.directory)

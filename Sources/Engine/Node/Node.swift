@@ -51,6 +51,8 @@ public final class Node {
         package var scanning: (any BlockingExecutor)?
         /// Where changes are matched with watches; nil: with reads.
         package var watchMatching: WatchHub.Matching?
+        /// The disk's reserve when the node started.
+        var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
         /// Creates the default options for a data folder.
         public init(directory: String, seed: UInt64) {
             self.directory = directory
@@ -89,7 +91,8 @@ public final class Node {
         environment: any HostEnvironment, blocking: any BlockingExecutor,
         opening: (any BlockingExecutor)? = nil, clock: @escaping @Sendable () -> UInt64
     ) throws(NodeError) {
-        let opening = opening ?? blocking
+        try GroupOpener.prepare(options.directory, fileSystem)
+        let (options, opening) = (options.fitted(to: fileSystem), opening ?? blocking)
         let budget = GroupBudget(groupsMax: options.partitionsMax)
         let statuses = StatusTable()
         let topics = TopicTable()
@@ -99,7 +102,6 @@ public final class Node {
         ) { group, status in
             statuses.set(status, of: group)
         }
-        try GroupOpener.prepare(options.directory, fileSystem)
         let registry = try GroupRegistry.open(
             directory: options.directory, mustExist: options.expectsRegistry, fileSystem: fileSystem)
         let opener = GroupOpener(
@@ -140,8 +142,10 @@ public final class Node {
         broker = ReplicatedBroker(
             inbox: inbox, topics: topics, controller: opened.view, statuses: statuses, clusterID: cluster.id,
             members: host.members, member: member,
-            disk: DiskWatermark(
-                directory: options.directory, fileSystem: fileSystem, blocking: blocking, inbox: inbox),
+            disk: DiskWatermark(directory: options.directory, fileSystem: fileSystem, blocking: blocking, inbox: inbox)
+            {
+                (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
+            },
             blocking: blocking, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, clusterID: cluster.id)

@@ -221,3 +221,7 @@ public final class StoreSnapshots: SnapshotStore {
         }
     }
 }
+
+extension StoreSnapshots: SizedSnapshotStore {
+    package var snapshotBytes: UInt64 { store.activity.fileBytes + UInt64(store.memory.unwrittenBytes) }
+}

@@ -89,13 +89,21 @@ extension SegmentedLog {
     /// Rolls the active segment, so that the records of an idle log can be deleted. Concurrent appends wait.
     /// - Returns: false when the newest segment holds no record; nothing happens then.
     @discardableResult
-    public func beginSegment() throws(SegmentedLogError) -> Bool {
+    public func beginSegment() throws(SegmentedLogError) -> Bool { try beginSegment { $0.holdsRecords } }
+
+    /// Rolls the active segment of a log that is named by index, if the segment has entries before `index`.
+    package func closeSegment(before index: UInt64) throws(SegmentedLogError) {
+        guard options.naming == .index else { return }
+        _ = try beginSegment { $0.head.lastIndex < $0.end.lastIndex && $0.head.lastIndex + 1 < index }
+    }
+
+    private func beginSegment(if isWanted: (Segment) -> Bool) throws(SegmentedLogError) -> Bool {
         try mutate { writer throws(SegmentedLogError) in
             let (active, file) = try state.withLock { state throws(SegmentedLogError) in
                 try state.checkHealth()
                 return (state.active, state.activeFile)
             }
-            guard active.holdsRecords else { return false }
+            guard isWanted(active) else { return false }
             try roll(&writer, active, file)
             return true
         }

@@ -175,6 +175,18 @@ extension SegmentedLog {
         }
     }
 
+    /// Returns the index to trim before so that at most `bytes` remain. It may lie behind the active segment.
+    package func index(leavingAtMost bytes: UInt64) -> UInt64 {
+        state.withLock { state in
+            var sum: UInt64 = 0
+            for segment in state.segments.reversed() {
+                sum += segment.byteCount
+                if sum > bytes { return segment.end.lastIndex + 1 }
+            }
+            return state.firstIndex
+        }
+    }
+
     /// Returns the first index of the segment that holds `offset`, so that trimming before it keeps the record.
     ///
     /// Returns the log's first index if the offset was trimmed already.

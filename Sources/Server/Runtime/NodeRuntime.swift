@@ -24,6 +24,8 @@ package final class NodeRuntime: Sendable {
     /// The intervals of the store's maintenance, in nanoseconds: while entries are being applied, and while idle.
     static let maintenanceInterval: UInt64 = 10_000_000
     static let idleMaintenanceInterval: UInt64 = 50_000_000
+    /// Nanoseconds after which maintenance tries again what the disk had no space for.
+    static let fullDiskInterval: UInt64 = 200_000_000
     /// Clients' threads run first, but maintenance still gets a quarter of a processor that one of them wants.
     static let maintenanceNiceness: Int32 = 5
     /// The interval between checks for expired waiters, in nanoseconds.
@@ -228,6 +230,10 @@ package final class NodeRuntime: Sendable {
                 do throws(StorageError) {
                     while !stopping.load(ordering: .relaxed), try stepAndRest(store, pause) {}
                     maintenance.progress()
+                } catch  where error.isOnlyLackOfSpace {
+                    // Entries wait in memory. The node must stay able to lead, because only deletions can help.
+                    maintenance.progress()
+                    pause.sleep(nanoseconds: Self.fullDiskInterval)
                 } catch {
                     // Nobody waits for a store that is out of service.
                     maintenance.begin { false }

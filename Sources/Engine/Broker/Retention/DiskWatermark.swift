@@ -8,11 +8,10 @@ import Synchronization
 /// Knows whether a disk has room for more records.
 public final class DiskWatermark: Sendable {
     /// The space reserved for the node's own writes. Small disks reserve 1/20 of their size.
-    public static let reservedBytesMax: UInt64 = 256 << 20
+    public static let reservedBytesMax: UInt64 = DiskSpace.reserveBytesMax
     /// Nanoseconds between checks while the disk has plenty of space.
     public static let interval: UInt64 = 250_000_000
-    /// Nanoseconds between checks while less than four times the reserve is free. A fast disk could fill up within the
-    /// longer interval.
+    /// Nanoseconds between checks while less than 1 GiB is free. A fast disk could fill up within the longer interval.
     public static let intervalWhileLow: UInt64 = 50_000_000
     static let nearFactor: UInt64 = 4
 
@@ -30,13 +29,23 @@ public final class DiskWatermark: Sendable {
     private let lastSpace = Mutex<DiskSpace?>(nil)
 
     private let inbox: HostInbox?
+    private let unwrittenBytes: @Sendable () -> Int
 
     /// Creates a monitor for the disk of the data folder `directory`.
     ///
     /// While the disk is nearly full, the groups of `inbox` refuse commands that add data.
-    public init(
+    public convenience init(
         directory: String, fileSystem: any FileSystem, blocking: any BlockingExecutor, inbox: HostInbox? = nil
     ) {
+        self.init(directory: directory, fileSystem: fileSystem, blocking: blocking, inbox: inbox) { 0 }
+    }
+
+    /// - Parameter unwrittenBytes: what the node's stores hold only in memory. It counts as used.
+    package init(
+        directory: String, fileSystem: any FileSystem, blocking: any BlockingExecutor, inbox: HostInbox?,
+        unwrittenBytes: @escaping @Sendable () -> Int
+    ) {
+        self.unwrittenBytes = unwrittenBytes
         self.inbox = inbox
         self.directory = directory
         self.fileSystem = fileSystem
@@ -62,11 +71,15 @@ public final class DiskWatermark: Sendable {
         nextLook.store(now + pause, ordering: .relaxed)
         blocking.run { [self] in
             defer { isLooking.store(false, ordering: .releasing) }
+            let unwritten = UInt64(unwrittenBytes())
             // The next write reports a failing disk.
-            guard let space = try? fileSystem.space(at: directory) else { return }
-            lastSpace.withLock { $0 = space }
-            let reserved = min(Self.reservedBytesMax, space.totalBytes / 20)
-            isNearlyLow.store(space.freeBytes < Self.nearFactor * reserved, ordering: .relaxed)
+            let found = try? fileSystem.space(at: directory)
+            // The grant comes last, so that commands which wait for it meet the new refusals.
+            defer { inbox?.diskBudget.renew(found?.using(unwritten)) }
+            guard let space = found?.using(unwritten) else { return }
+            lastSpace.withLock { $0 = found }
+            let reserved = space.reserveBytes
+            isNearlyLow.store(space.freeBytes < Self.nearFactor * Self.reservedBytesMax, ordering: .relaxed)
             note(isLow: space.freeBytes < reserved, space)
             inbox?.followerReserve.store(
                 space.freeBytes - min(space.freeBytes, reserved / Self.lastPart), ordering: .relaxed)

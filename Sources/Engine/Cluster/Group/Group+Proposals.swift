@@ -21,12 +21,9 @@ extension Group {
     func proposeWaiting() -> [Proposal] {
         guard !proposals.isEmpty else { return [] }
         guard core.role == .leader else { return proposals.drain() }
-        if machine.needsBackpressure || isTransferring { return [] }
-        if proposals.isThrottled(now: context.now) || proposals.lingers(now: context.now, isBusy: isBusyWriting) {
-            context.schedule.delay(self)
-            return []
-        }
-        let (admitted, followers) = admit(proposals.drain().filter { !refuseUnreadable($0) && !refuseGrowth($0) })
+        let due = isTransferring ? [] : drainDue()
+        if due.isEmpty { return [] }
+        let (admitted, followers) = admit(due.filter { !refuseUnreadable($0) && !refuseGrowth($0) })
         if admitted.isEmpty {
             follow(followers)
             return []
@@ -38,7 +35,9 @@ extension Group {
         do throws(ProposalDropped) {
             let first = try core.propose(proposed, log: log.view, into: &ready)
             context.schedule.touch(self)
-            absorb(frames: frame(entries, first: first, term: core.term))
+            let frames = frame(entries, first: first, term: core.term)
+            context.diskBudget.spend(frames.byteCount)
+            absorb(frames: frames)
             follow(followers)
         } catch {
             machine.withdraw(from: core.lastIndex + 1)
@@ -50,6 +49,30 @@ extension Group {
             }
         }
         return []
+    }
+
+    /// The bytes of commands that the log may take now. The controller never waits, as its commands delete topics.
+    var grantedBytes: Int { id == .controller ? .max : context.diskBudget.remainingBytes }
+
+    /// Takes the proposals out of the queue that need not wait for the store, for the disk or for each other.
+    private func drainDue() -> [Proposal] {
+        var due: [Proposal] = []
+        if context.diskBudget.isAnyMemberLow {
+            // A refusal needs no wait.
+            if context.isDiskLow { proposals.drain(where: grows).fail(Self.diskIsLow) }
+            due = proposals.drain { $0.freesSpace || $0.frameKind == .prefixTrim }
+        }
+        if due.isEmpty {
+            if machine.needsBackpressure { return [] }
+            if proposals.isThrottled(now: context.now) || proposals.lingers(now: context.now, isBusy: isBusyWriting) {
+                context.schedule.delay(self)
+                return []
+            }
+            let granted = grantedBytes
+            if granted > 0 { due = proposals.drain(upTo: granted) }
+        }
+        // The next tick tries the rest again.
+        return due
     }
 
     /// Asks the state machine to admit each command. Commands that it can't judge yet go back into the queue.
@@ -132,13 +155,18 @@ extension Group {
 
     /// Refuses a command that stores data while the disk is nearly full. The remaining space is kept for deletions.
     private func refuseGrowth(_ proposal: Proposal) -> Bool {
-        guard context.isDiskLow, proposal.frameKind == nil, machine.grows(by: proposal.payload) else { return false }
-        proposal.answer(
-            .failure(
-                .unavailable(
-                    "the disk of the leader is nearly full; reads and deletions go on, and writes once there is room")))
+        guard context.isDiskLow || proposal.payload.count > context.diskBudget.commandBytesMax, grows(by: proposal)
+        else { return false }
+        proposal.answer(.failure(Self.diskIsLow))
         return true
     }
+
+    private func grows(by proposal: Proposal) -> Bool {
+        proposal.frameKind == nil && machine.grows(by: proposal.payload)
+    }
+
+    private static let diskIsLow: RequestError = .unavailable(
+        "the disk of the leader is nearly full; reads and deletions go on, and writes once there is room")
 
     private struct JoinedEntry {
         /// Nil means the state machine's frame kind.

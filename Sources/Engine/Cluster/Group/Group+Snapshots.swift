@@ -33,7 +33,7 @@ extension Group {
         // There may be thousands of groups, and few of them send or receive a snapshot.
         guard context.now >= snapshotsDue else { return }
         defer { snapshotsDue = snapshots?.nextTick ?? .max }
-        if core.isAsleep, snapshots?.idleAt == applier.applied {
+        if core.isAsleep, snapshots?.idleAt == applier.applied, !needsDiskSpace {
             snapshots?.trimmer.postpone(now: context.now)
             return
         }
@@ -55,7 +55,7 @@ extension Group {
             guard term >= core.term, core.role != .leader else { return }
             snapshots?.receiver.offered(
                 manifest, term: term, transfer: message.transfer, from: peer, committed: applier.committed,
-                room: context.followerRoom, now: context.now, into: &effects)
+                room: context.snapshotBytesMax, now: context.now, into: &effects)
         case .chunk(let chunk):
             snapshots?.receiver.receive(
                 chunk, transfer: message.transfer, from: peer, now: context.now, into: &effects)
@@ -149,27 +149,50 @@ extension Group {
 
     private func trimLog(into effects: inout SnapshotEffects) {
         guard let snapshots, !snapshots.sender.isCheckpointing, !snapshots.receiver.isReceiving else { return }
-        let bound = trimBound(snapshots)
-        if snapshots.isIdle, !log.file.canTrim(before: bound) {
+        let urgent = boundForSpace(snapshots)
+        var bound = min(max(trimBound(snapshots), urgent), applier.applied + 1)
+        if let sent = snapshots.sender.sentIndex { bound = min(bound, sent + 1) }
+        let closesSegment = min(urgent, bound) > log.file.index(leaving: 0)
+        if snapshots.isIdle, !closesSegment, !log.file.canTrim(before: bound) {
             self.snapshots?.idleAt = applier.applied
         } else {
-            self.snapshots?.trimmer.trim(log.file, before: bound, members: members.history, into: &effects)
+            self.snapshots?.trimmer.trim(
+                log.file, before: bound, closesSegment: closesSegment, members: members.history, into: &effects)
         }
     }
 
-    /// The first entry that has to stay.
+    /// The first entry that the settings keep.
     private func trimBound(_ snapshots: GroupSnapshots) -> LogIndex {
         let settings = snapshots.source.settings
         let first = snapshots.source.store.firstIndexKept ?? log.file.index(leaving: settings.logRetainedBytes)
-        var bound = min(first, applier.applied + 1)
-        if core.role == .leader {
-            let kept = log.file.index(leaving: max(settings.logRetainedForLiveBytes, settings.logRetainedBytes))
-            for member in core.progress where member.id != core.id && member.recentActive {
-                bound = min(bound, max(member.match + 1, kept))
-            }
-        }
-        if let sent = snapshots.sender.sentIndex { bound = min(bound, sent + 1) }
-        return bound
+        return min(first, firstNeededByLive(within: max(settings.logRetainedForLiveBytes, settings.logRetainedBytes)))
+    }
+
+    /// The first entry that a live member needs from this leader, among the log's last `bytes`.
+    private func firstNeededByLive(within bytes: UInt64, except skipped: [NodeID] = []) -> LogIndex {
+        guard core.role == .leader else { return .max }
+        let live = core.progress.filter { $0.id != core.id && $0.recentActive && !skipped.contains($0.id) }
+        return max(live.map { $0.match + 1 }.min() ?? .max, log.file.index(leaving: bytes))
+    }
+
+    private var needsDiskSpace: Bool { context.diskBudget.isTight || context.diskBudget.isAnyMemberLow }
+
+    /// The entries before this one go whatever the settings say, because this node or a follower needs disk space.
+    private func boundForSpace(_ snapshots: GroupSnapshots) -> LogIndex {
+        guard needsDiskSpace, let store = snapshots.source.store as? any SizedSnapshotStore else { return 0 }
+        let reserve = context.diskBudget.reserveBytes
+        let kept = min(snapshots.source.settings.logRetainedBytes, reserve) / 8
+        let bound = context.diskBudget.isTight ? log.file.index(leavingAtMost: kept) : 0
+        // A full follower never gets to the deletions behind entries that it drops. Once they have made the state so
+        // small that its reserve can take it, a snapshot frees its disk.
+        let logBytes = log.file.extents.reduce(0) { $0 + $1.byteCount }
+        let (bytes, applied) = (store.snapshotBytes, applier.applied)
+        guard let last = self.snapshots?.trimmer.look(applied: applied, bytes: max(bytes, logBytes)),
+            core.role == .leader, bytes < reserve / 3, last.bytesMax > 2 * bytes + kept / 8
+        else { return min(bound, firstNeededByLive(within: reserve / 2)) }
+        let stuck = core.progress.filter { context.lowMembers.contains($0.id) && $0.match < last.applied }
+        let isInLog = stuck.contains { $0.match + 1 >= log.file.firstIndex }
+        return min(isInLog ? applied + 1 : bound, firstNeededByLive(within: reserve / 2, except: stuck.map(\.id)))
     }
 
     private func noteTrimmed() {

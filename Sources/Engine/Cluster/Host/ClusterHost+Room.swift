@@ -7,6 +7,18 @@ import SegmentedLog
 import Synchronization
 
 extension ClusterHost {
+    /// Acts on a change of the members whose disks are nearly full. Called on every tick.
+    func watchDisks() {
+        guard context.isDiskLow || context.diskBudget.isAnyMemberLow || !peers.lackingRoom.isEmpty else { return }
+        let low = membersLackingRoom.filter { $0 == member.id || peers.lastContact(of: $0) != nil }
+        guard low != context.lowMembers else { return }
+        if low.contains(member.id) != context.lowMembers.contains(member.id) {
+            for peer in peers.alive { sendEcho(to: peer) }
+        }
+        context.note(lowMembers: low)
+        membership.noteChange(now: now)
+    }
+
     // MARK: as a follower
 
     /// Entries that were dropped because the disk has no room for them.
@@ -14,15 +26,18 @@ extension ClusterHost {
         var term: Term
         /// The disk space that the entries need.
         var byteCount: UInt64
+        /// The size of the first one, if that alone may be too large.
+        var entryBytes: Int
     }
 
     /// Whether to drop an append because the disk is full. Later appends are dropped too, because each answer would
     /// make the leader resend a whole window. Without answers it sends one small append per heartbeat.
     func lacksRoom(for append: Message, _ frames: FrameBatch, of group: Group) -> Bool {
         guard append.kind == .append else { return false }
-        guard inbox.followerRoom.load(ordering: .relaxed) == 0 else {
-            if !refusedAppends.isEmpty { refusedAppends = [:] }
-            return false
+        let entryBytes = frames.byteCount > context.diskBudget.commandBytesMax ? frames.payload(0).count : 0
+        guard isFull(for: group) || entryBytes > context.diskBudget.commandBytesMax else {
+            if !refusedAppends.isEmpty { refusedAppends[group.id] = nil }
+            return group.grantedBytes <= 0
         }
         if frames.isEmpty || append.index > group.core.lastIndex {
             guard let refused = refusedAppends[group.id], refused.term == append.term else { return false }
@@ -35,7 +50,7 @@ extension ClusterHost {
                 && frames.headers[position].kind == group.machine.frameKind
                 && group.machine.grows(by: Array(frames.payload(position)))
         }
-        guard grows else { return false }
+        guard grows else { return group.grantedBytes <= 0 }
         // A group with a store keeps the data twice: in the log and in the store's files.
         let byteCount = 2 * UInt64(frames.byteCount)
         if mayTakeFromReserve(byteCount, for: group) {
@@ -43,9 +58,31 @@ extension ClusterHost {
             refusedAppends[group.id] = nil
             return false
         }
-        refusedAppends[group.id] = RefusedAppend(term: append.term, byteCount: byteCount)
+        refusedAppends[group.id] = RefusedAppend(term: append.term, byteCount: byteCount, entryBytes: entryBytes)
         group.contact.noteRefusal()
         return true
+    }
+
+    private func isFull(for group: Group) -> Bool {
+        if inbox.followerRoom.load(ordering: .relaxed) == 0 { return true }
+        return !refusedAppends.isEmpty && refusedAppends[group.id]?.entryBytes ?? 0 > context.diskBudget.commandBytesMax
+    }
+
+    /// Receives the entries that the disk's grant allows, but at least one new one. The leader sends the others again.
+    func receiveGrantedPart(of append: Message, _ frames: FrameBatch, in group: Group) {
+        guard append.index <= group.core.lastIndex else { return group.step(.receive(append), frames: frames) }
+        var (append, frames, granted) = (append, frames, group.grantedBytes)
+        // A full node has judged the whole append by its reserve.
+        if !isFull(for: group) {
+            append.entries = Array(
+                append.entries.prefix { entry in
+                    granted -= Int(entry.byteCount)
+                    return granted >= 0 || entry.index <= group.core.lastIndex + 1
+                })
+            frames = frames.slice(from: frames.firstIndex, through: append.index + UInt64(append.entries.count))
+        }
+        context.diskBudget.spend(frames.byteCount)
+        group.step(.receive(append), frames: frames)
     }
 
     /// Whether the group may use the disk reserve. It may if it has no majority without this node, because deletions
@@ -79,8 +116,7 @@ extension ClusterHost {
 
     /// Whether this follower is dropping entries, so that a linearizable read would wait in vain.
     func lacksEntries(_ group: Group) -> Bool {
-        refusedAppends[group.id] != nil && group.core.role != .leader
-            && inbox.followerRoom.load(ordering: .relaxed) == 0
+        refusedAppends[group.id] != nil && group.core.role != .leader && isFull(for: group)
     }
 
     // MARK: as a leader

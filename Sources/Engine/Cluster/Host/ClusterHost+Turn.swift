@@ -200,7 +200,12 @@ extension ClusterHost {
             return inbox.diagnostics.report(
                 .undecodableBatch, "an append of \(peer) to group \(id) is dropped: \(problem)")
         }
-        group.step(.receive(message), frames: frames)
+        if frames.byteCount <= group.grantedBytes || frames.isEmpty {
+            context.diskBudget.spend(frames.byteCount)
+            group.step(.receive(message), frames: frames)
+        } else {
+            receiveGrantedPart(of: message, frames, in: group)
+        }
         guard message.from == group.core.leader else { return }
         if message.kind == .heartbeat { discardRemoved(by: message, in: group) }
         group.contact.note(
@@ -236,6 +241,7 @@ extension ClusterHost {
     private func tick() {
         let isHeartbeatDue = watchPeers()
         watchStorage()
+        watchDisks()
         schedule.dropSleeping()
         for group in schedule.awake {
             group.step(.tick)

@@ -10,6 +10,9 @@ final class HostContext {
     let counters: HostCounters
     let snapshotCounters = SnapshotCounters()
     let diagnostics: Diagnostics
+    let diskBudget: DiskBudget
+    /// The members whose disks were nearly full at the last tick.
+    private(set) var lowMembers: Set<NodeID> = []
     private let inbox: HostInbox
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
@@ -21,13 +24,21 @@ final class HostContext {
         self.inbox = inbox
         counters = inbox.counters
         diagnostics = inbox.diagnostics
+        diskBudget = inbox.diskBudget
     }
 
     /// See ``HostInbox/isDiskLow``.
     var isDiskLow: Bool { inbox.isDiskLow.load(ordering: .relaxed) }
 
-    /// See ``HostInbox/followerRoom``.
-    var followerRoom: UInt64 { inbox.followerRoom.load(ordering: .relaxed) }
+    /// The most bytes of a received snapshot. It may use the reserve, because it replaces the state and the log.
+    var snapshotBytesMax: UInt64 {
+        max(inbox.followerRoom.load(ordering: .relaxed), inbox.followerReserve.load(ordering: .relaxed))
+    }
+
+    func note(lowMembers: Set<NodeID>) {
+        self.lowMembers = lowMembers
+        diskBudget.note(isAnyMemberLow: !lowMembers.isEmpty)
+    }
 
     /// See ``HostInbox/holdsKeysAlone``.
     func setHoldsKeysAlone(_ isAlone: Bool) { inbox.holdsKeysAlone.store(isAlone, ordering: .sequentiallyConsistent) }

@@ -127,6 +127,8 @@ public final class HostInbox: Sendable {
     public let followerRoom = Atomic<UInt64>(.max)
     /// Extra bytes for groups that have no majority without this node. The host counts them down between disk checks.
     public let followerReserve = Atomic<UInt64>(0)
+    /// What the logs may write until the next check of the disk.
+    package let diskBudget: DiskBudget = DiskBudget()
     /// This node is the key-value group's only member, and has applied every write that any client has seen. A read
     /// that finds this true after it has arrived needs no confirmation.
     package let holdsKeysAlone = Atomic<Bool>(false)

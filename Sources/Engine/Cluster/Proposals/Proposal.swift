@@ -33,6 +33,8 @@ public struct Proposal: Sendable {
     /// Whether the proposal may overtake parked ones. Set for the command that raises the feature level, and for
     /// forwarded proposals, which the sending peer keeps in order.
     var isUnordered = false
+    /// Whether the command frees the disk space that others wait for. It overtakes them, and gets an entry of its own.
+    package var freesSpace: Bool = false
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     public var requiredLevel: UInt32
     /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``

@@ -35,6 +35,19 @@ struct ProposalQueue {
         return waiting
     }
 
+    /// Takes out the first proposal, and those after it that stay within `bytes`.
+    mutating func drain(upTo bytes: Int) -> [Proposal] {
+        var (count, sum) = (0, 0)
+        while count < waiting.count {
+            sum += waiting[count].payload.count
+            if sum > bytes, count > 0 { break }
+            count += 1
+        }
+        if count == waiting.count { return drain() }
+        defer { waiting.removeFirst(count) }
+        return Array(waiting[..<count])
+    }
+
     /// Takes out the proposals for which `isOut` is true.
     mutating func drain(where isOut: (Proposal) -> Bool) -> [Proposal] {
         guard waiting.contains(where: isOut) else { return [] }

@@ -1,5 +1,5 @@
-// Trims the prefix of a log that the state's files cover. A background thread deletes whole segments, but never the
-// newest one.
+// Trims the prefix of a log that the state's files cover. A background thread deletes whole segments. It closes the
+// newest one for that only when disk space is needed.
 import Raft
 import SegmentedLog
 
@@ -7,6 +7,8 @@ struct LogTrimmer {
     private let source: SnapshotSource
     private(set) var isTrimming = false
     private(set) var nextLook: UInt64 = 0
+    /// Of the looks while disk space was needed: the applied index at the last one, and the largest size at any.
+    private var seen: (applied: LogIndex, bytesMax: UInt64) = (0, 0)
 
     init(source: SnapshotSource) { self.source = source }
 
@@ -20,31 +22,43 @@ struct LogTrimmer {
     /// Delays the next check by one interval.
     mutating func postpone(now: UInt64) { nextLook = now + source.settings.compactionInterval }
 
+    /// Notes the group's position and size, and returns what earlier looks saw.
+    mutating func look(applied: LogIndex, bytes: UInt64) -> (applied: LogIndex, bytesMax: UInt64) {
+        exchange(&seen, with: (applied, max(bytes, seen.bytesMax)))
+    }
+
     /// Trims the entries before `bound`, as far as the state's files cover them.
+    /// - Parameter closesSegment: whether to close the active segment if it has such entries.
     mutating func trim(
-        _ log: SegmentedLog, before bound: LogIndex, members: MembershipHistory, into effects: inout SnapshotEffects
+        _ log: SegmentedLog, before bound: LogIndex, closesSegment: Bool = false, members: MembershipHistory,
+        into effects: inout SnapshotEffects
     ) {
-        guard log.canTrim(before: bound) else { return }
+        guard closesSegment || log.canTrim(before: bound) else { return }
         isTrimming = true
         let store = source.store
         effects.tasks.append(
             SnapshotTask(group: source.group) {
-                do throws(SnapshotFailure) {
-                    // Without a flush, a store that rarely fills its memtable would retain an unbounded log.
-                    if store.flushed.index + 1 < bound { try store.flush() }
+                var failure: SnapshotFailure?
+                do throws(SegmentedLogError) {
+                    if closesSegment { try log.closeSegment(before: bound) }
+                    do throws(SnapshotFailure) {
+                        // Without a flush, a store that rarely fills its memtable would retain an unbounded log.
+                        if store.flushed.index + 1 < bound { try store.flush() }
+                    } catch {
+                        // The flush may need the space of the entries that the files cover already.
+                        failure = error
+                    }
                     let first = min(bound, store.flushed.index + 1)
-                    do throws(SegmentedLogError) {
+                    if log.canTrim(before: first) {
                         // Store the membership before the entries that define it are deleted.
                         try store.membershipFile.store(
                             index: first - 1, membership: members.membership(asOf: first - 1))
                         try log.trim(before: first)
-                    } catch {
-                        throw SnapshotFailure("\(error)")
                     }
-                    return SnapshotOutcome(content: .trimmed(nil))
                 } catch {
-                    return SnapshotOutcome(content: .trimmed(error))
+                    failure = SnapshotFailure("\(error)")
                 }
+                return SnapshotOutcome(content: .trimmed(failure))
             })
     }
 

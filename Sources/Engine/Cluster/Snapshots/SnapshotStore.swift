@@ -55,6 +55,12 @@ extension SnapshotStore {
     public var mayHaveLeftovers: Bool { true }
 }
 
+/// Files that hold a second copy of what the log says. The log then gives way when disk space is needed.
+package protocol SizedSnapshotStore: SnapshotStore {
+    /// About the size of a snapshot. Any thread may read it; it does not block.
+    var snapshotBytes: UInt64 { get }
+}
+
 /// A checkpoint on disk.
 public struct SnapshotCheckpoint: Hashable, Sendable {
     /// The folder that holds the checkpoint's files.

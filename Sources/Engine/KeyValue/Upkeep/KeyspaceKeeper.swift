@@ -23,6 +23,7 @@ package final class KeyspaceKeeper: Sendable {
         var restUntil: UInt64 = 0
         var nextTick: UInt64 = 0
         var nextHistoryChange: UInt64 = 0
+        var nextHistoryDrop: UInt64 = 0
         /// The keeper's own commands that were committed.
         var commands: UInt64 = 0
         var pace: ExpiryPace = ExpiryPace()
@@ -50,6 +51,7 @@ package final class KeyspaceKeeper: Sendable {
     /// - Returns: the nanoseconds until it wants to be called again.
     package func poll() -> UInt64 {
         let now: UInt64 = clock()
+        dropHistoryForSpace(now: now)
         if let wait = wait(now: now) { return wait }
         guard let group = statuses.status(of: .keyValue), group.role == .leader,
             service.inbox.allows(FeatureLevel.keyspace)
@@ -123,7 +125,24 @@ package final class KeyspaceKeeper: Sendable {
         }
     }
 
-    private func propose(_ actions: [KeyValueCommand.Action], completion: @escaping @Sendable (Bool) -> Void) {
+    /// History keeps each deleted value, so on a nearly full disk it must go for a deletion to free anything. Turning it
+    /// off and on deletes it in one step, where sweeps would wait behind the writes that have no space.
+    private func dropHistoryForSpace(now: UInt64) {
+        let budget = service.inbox.diskBudget
+        guard budget.isAnyMemberLow, let keyspace = service.status.state, keyspace.hasHistory,
+            keyspace.historyBytes > budget.reserveBytes / 16,
+            statuses.status(of: .keyValue)?.role == .leader, state.withLock({ $0.nextHistoryDrop <= now })
+        else { return }
+        state.withLock { $0.nextHistoryDrop = .max }
+        propose([false, true].map { .request(.setHistory(isOn: $0)) }, freesSpace: true) { [self] _ in
+            let next = clock() + Self.idleInterval
+            state.withLock { $0.nextHistoryDrop = next }
+        }
+    }
+
+    private func propose(
+        _ actions: [KeyValueCommand.Action], freesSpace: Bool = false, completion: @escaping @Sendable (Bool) -> Void
+    ) {
         let count: UInt32 = UInt32(actions.count)
         var proposal: Proposal = Proposal(
             payload: CommandList.encode(actions.map { KeyValueCommand(action: $0) }), operations: count,
@@ -133,7 +152,7 @@ package final class KeyspaceKeeper: Sendable {
             state.withLock { $0.commands &+= UInt64(count) }
             completion(true)
         }
-        proposal.isChecked = true
+        (proposal.isChecked, proposal.freesSpace) = (true, freesSpace)
         service.inbox.post(.propose(.keyValue, proposal))
     }
 }

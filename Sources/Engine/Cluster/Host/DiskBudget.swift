@@ -1,0 +1,51 @@
+// Keeps the logs from filling the disk between two checks of its free space. Each check grants some bytes, and the
+// host counts them down. The grant shrinks with the free space but never to nothing, so that deletions always pass.
+package import FileIO
+import Synchronization
+
+/// What the last check of the disk allows. Any thread may use it.
+package final class DiskBudget: Sendable {
+    /// Negative if the last commands took more than was left.
+    private let grantedBytes: Atomic<Int64> = Atomic(.max)
+    private let commandLimit: Atomic<UInt64> = Atomic(.max)
+    private let reserve: Atomic<UInt64> = Atomic(DiskSpace.reserveBytesMax)
+    private let tight: Atomic<Bool> = Atomic(false)
+    private let anyLow: Atomic<Bool> = Atomic(false)
+
+    /// A command is stored in the log and in a store. The third part is for those on their way during a check.
+    private static let copies: UInt64 = 3
+    /// The least grant, as a part of the reserve.
+    private static let leastPart: UInt64 = 1024
+    /// A command that exceeds the grant delays the next one by at most this many checks.
+    private static let debtChecksMax: Int64 = 8
+
+    /// Adopts the result of a check; nil if the disk's size is unknown.
+    package func renew(_ space: DiskSpace?) {
+        let space = space ?? DiskSpace(freeBytes: .max, totalBytes: .max)
+        let share = space.freeBytes(beyond: space.reserveBytes / 2) / Self.copies
+        let least = Int64(max(space.reserveBytes / Self.leastPart, 1))
+        let debt = min(-min(grantedBytes.load(ordering: .relaxed), 0), Self.debtChecksMax * least)
+        grantedBytes.store(max(Int64(share), least) - debt, ordering: .relaxed)
+        commandLimit.store(space.freeBytes(beyond: space.reserveBytes / 4) / 2, ordering: .relaxed)
+        reserve.store(space.reserveBytes, ordering: .relaxed)
+        tight.store(space.isTight, ordering: .relaxed)
+    }
+
+    /// Commands wait while this is not positive.
+    var remainingBytes: Int { Int(grantedBytes.load(ordering: .relaxed)) }
+
+    func spend(_ bytes: Int) { grantedBytes.wrappingSubtract(Int64(bytes), ordering: .relaxed) }
+
+    /// The largest command that may store data.
+    var commandBytesMax: UInt64 { commandLimit.load(ordering: .relaxed) }
+
+    package var reserveBytes: UInt64 { reserve.load(ordering: .relaxed) }
+
+    /// See `DiskSpace.isTight`.
+    var isTight: Bool { tight.load(ordering: .relaxed) }
+
+    /// Whether the disk of any live member is nearly full.
+    package var isAnyMemberLow: Bool { anyLow.load(ordering: .relaxed) }
+
+    func note(isAnyMemberLow: Bool) { anyLow.store(isAnyMemberLow, ordering: .relaxed) }
+}
