@@ -122,7 +122,8 @@ public final class ReplicatedBroker: BrokerService {
     private func refusal(
         of group: GroupID, _ topic: String, _ partition: UInt32, _ byteCount: Int, patience: UInt64
     ) -> RequestError? {
-        if let refusal = disk.refusal { return refusal }
+        // Any other node names the leader, so that the producer moves there.
+        if let refusal = disk.refusal, statuses.status(of: group)?.role == .leader { return refusal }
         let record = topics.record(topic)
         if let most = record?.settings.maxMessageBytes, byteCount > most {
             return .invalid(

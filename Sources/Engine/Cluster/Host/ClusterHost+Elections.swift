@@ -13,7 +13,8 @@ extension ClusterHost {
     /// The preferred leader campaigns at once, and members in contact with it wait. An existing leader is not deposed.
     /// Call it on the host's thread.
     public func beginElection(of id: GroupID) {
-        guard let group = group(id), group.core.leader == nil, let preferred = group.members.assigned?.preferredLeader
+        guard let group = group(id), group.core.leader == nil, let preferred = group.members.assigned?.preferredLeader,
+            !context.lowMembers.contains(preferred)
         else { return }
         if preferred == member.id {
             group.step(.campaign)
@@ -42,7 +43,7 @@ extension ClusterHost {
     }
 
     /// The order of candidates after the leader's node is lost. The preferred leader comes first. The rest is rotated
-    /// by group, to spread leaderships evenly.
+    /// by group, to spread leaderships evenly. Members with a nearly full disk come last.
     func heirs(of group: Group) -> [NodeID] {
         var others = group.core.voters.filter { $0 == member.id || peers.lastContact(of: $0) != nil }
         guard !others.isEmpty else { return [] }
@@ -52,7 +53,8 @@ extension ClusterHost {
         if let preferred = group.members.assigned?.preferredLeader, let place = others.firstIndex(of: preferred) {
             others.insert(others.remove(at: place), at: 0)
         }
-        return others
+        let low = context.lowMembers
+        return others.filter { !low.contains($0) } + others.filter(low.contains)
     }
 
     /// Delays this node's campaign by `ticks` if `candidate` is another live node.

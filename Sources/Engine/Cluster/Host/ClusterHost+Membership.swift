@@ -60,7 +60,7 @@ extension ClusterHost {
 
     /// Takes the next step in each group led here. Only a few partitions add replicas at a time, to leave disk and
     /// network bandwidth for clients.
-    /// - Returns: true if all groups led here have their desired members and none yielded to its preferred leader.
+    /// - Returns: true if all groups led here have their desired members and none needs another leader.
     private func reconcileGroups() -> Bool {
         let (declared, all) = (membership.declared, membership.target)
         let led = groups.filter { $0.core.role == .leader }
@@ -81,9 +81,9 @@ extension ClusterHost {
             }
             guard handover == nil, yields < MembershipReconciler.yieldsMax else { continue }
             let delay = MembershipReconciler.preferredLeaderDelay
-            if group.yieldToPreferredLeader(after: delay, isAlive: { peers.lastContact(of: $0) != nil }) { yields += 1 }
+            if yieldForDiskSpace(group) || group.yieldToPreferredLeader(after: delay, isAlive: canLead) { yields += 1 }
         }
-        return areSettled && yields == 0
+        return areSettled && yields == 0 && !context.isDiskLow
     }
 
     /// Tells the controller which groups no longer need their old replicas.
@@ -101,10 +101,11 @@ extension ClusterHost {
         membership.noteChange(now: now)
     }
 
-    /// Who should lead after this node. A voter that stays and has missed no heartbeat comes first.
+    /// Who should lead after this node. A voter that stays, has missed no heartbeat and has disk space comes first.
     func successor(of group: Group) -> NodeID? {
         let target = group.target(orElse: membership.target)
-        return group.successor(for: target, where: isPunctual) ?? group.successor(for: target) ?? group.core.successor()
+        return group.successor(for: target) { isPunctual($0) && canLead($0) } ?? group.successor(
+            for: target, where: isPunctual) ?? group.successor(for: target) ?? group.core.successor()
     }
 
     /// Proposes this node's address to the controller until the membership records it. Only the node itself does so,

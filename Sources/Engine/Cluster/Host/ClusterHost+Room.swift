@@ -126,6 +126,22 @@ extension ClusterHost {
         inbox.isDiskLow.load(ordering: .relaxed) ? peers.lackingRoom.union([member.id]) : peers.lackingRoom
     }
 
+    /// Hands a group over if this node's disk is nearly full and the other voters can write without it.
+    /// - Returns: true if a transfer started.
+    func yieldForDiskSpace(_ group: Group) -> Bool {
+        guard context.isDiskLow, !group.isTransferring, now >= group.ledSince + lossTime else { return false }
+        let able = group.core.voters.filter { $0 != member.id && canLead($0) }
+        guard able.count > group.core.voters.count / 2, let successor = successor(of: group), able.contains(successor),
+            GroupMembers.isCaughtUp(match: group.core.matchIndex(of: successor), lastIndex: group.core.lastIndex)
+        else { return false }
+        group.noteLeading()
+        group.step(.transferLeadership(to: successor))
+        return true
+    }
+
+    /// Whether a peer is alive and has disk space for new data.
+    func canLead(_ peer: NodeID) -> Bool { peers.lastContact(of: peer) != nil && !peers.lackingRoom.contains(peer) }
+
     /// Refuses queued commands that store data if no majority of live voters is left without the peers whose disks are
     /// nearly full. Called right before proposing, when the leader is certain.
     func refuseForPeers(in group: Group) {
