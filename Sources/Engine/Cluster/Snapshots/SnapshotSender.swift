@@ -18,7 +18,12 @@ struct SnapshotSender {
         var folder: String
         var manifest: SnapshotManifest
         var usedAt: UInt64
+        /// Since when every offer of it was refused.
+        var refusedSince: UInt64?
     }
+
+    /// Retry intervals for which a refused checkpoint is offered again.
+    private static let refusedIntervalsMax: UInt64 = 5
 
     private let source: SnapshotSource
     /// Members that wait for their turn.
@@ -178,6 +183,7 @@ struct SnapshotSender {
         switch message.content {
         case .want(let files):
             guard self.transfer?.restart(with: files, now: now) == true else { return }
+            checkpoint?.refusedSince = nil
             sendChunks(now: now, into: &effects)
         case .received(let count):
             self.transfer?.acknowledge(count, now: now)
@@ -188,9 +194,18 @@ struct SnapshotSender {
                     (.snapshotFailed, "\(source.group): member \(peer) refused the snapshot: \(reason)"))
             }
             end(index: index, now: now, into: &effects)
+            if index == 0 { noteRefusal(now: now, into: &effects) }
         case .offer, .chunk:
             break
         }
+    }
+
+    /// Drops a checkpoint that a member keeps refusing, as a full disk does. Its links hold the space of deleted data,
+    /// and a newer one may be small enough.
+    private mutating func noteRefusal(now: UInt64, into effects: inout SnapshotEffects) {
+        let since = checkpoint?.refusedSince ?? now
+        checkpoint?.refusedSince = since
+        if now >= since + Self.refusedIntervalsMax * source.settings.retryInterval { dropCheckpoint(into: &effects) }
     }
 
     /// Hands out chunks for reading, as far as window and rate allow.
