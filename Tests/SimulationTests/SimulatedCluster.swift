@@ -49,9 +49,11 @@ final class SimulatedCluster {
 
     init(
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
-        featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false
+        featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false,
+        diskBytes: [Int] = [], history: Bool? = nil
     ) throws {
         self.runsKeyUpkeep = runsKeyUpkeep
+        self.history = history
         self.partitionsMax = partitionsMax
         self.featureLevel = featureLevel
         self.leaseReads = leaseReads
@@ -68,6 +70,7 @@ final class SimulatedCluster {
                     member: member, formed: formed, fileSystem: SimulatedFileSystem(seed: world.random.next()),
                     cluster: self))
         }
+        for (node, bytes) in zip(nodes, diskBytes) { node.fileSystem.capacityBytes = bytes }
         world.afterEvent = { [unowned self] in
             for node in nodes { node.turnIfWoken() }
         }

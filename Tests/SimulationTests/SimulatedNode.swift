@@ -169,6 +169,18 @@ final class SimulatedNode: HostEnvironment {
         if cluster.runsKeyUpkeep { scheduleKeyUpkeep(after: 0) }
     }
 
+    /// Stands in for the store's maintenance thread, for tests in which it must keep up. Otherwise it lags at random.
+    func maintainSteadily() {
+        cluster.world.after(20_000_000) { [weak self] in
+            do throws(StorageError) {
+                for _ in 0..<20 { guard try self?.node?.store?.performMaintenance() == true else { break } }
+            } catch {
+                if !error.isOnlyLackOfSpace { Issue.record("maintenance failed: \(error)") }
+            }
+            self?.maintainSteadily()
+        }
+    }
+
     /// Stands in for the thread that ends keys and leases, and for those that serve watches while the host sleeps.
     private func scheduleKeyUpkeep(after delay: UInt64) {
         let epoch = epoch
