@@ -48,9 +48,9 @@ def in_debt(part: Part) -> None:
             part.check(f"{message.api} has no throttle time", wire.must(message).throttle_time_ms == 0)
         fetched, _ = pipeline(wire, [messages.fetch("t"), messages.metadata(["t"])])
         part.check("a throttled Fetch is empty", fetched.throttle_time_ms > 0 and not fetched.responses)
-        *produced, beat = pipeline(wire, [produce, produce, heartbeat])
+        *produced, answered = pipeline(wire, [produce, produce, heartbeat])
         expect(part, "batches before a heartbeat are declined", produced, NOT_ENOUGH_REPLICAS)
-        expect(part, "the heartbeat passes", beat)
+        expect(part, "the heartbeat passes", answered)
         part.check("they are not stored", first_partition(wire.must(messages.list_offsets("t"))).offset == 1)
 
 
