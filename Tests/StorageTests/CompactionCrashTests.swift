@@ -162,8 +162,8 @@ import Testing
             _ = try store.apply(Self.batch(index), at: LogPosition(index: UInt64(index), term: 2))
             try store.flush()
         }
-        let used = try system.files(in: Self.folder).reduce(0) { try $0 + system.bytes($1).count }
-        system.capacityBytes = used + 100
+        // With any free space, purges of dead tables would make room.
+        system.capacityBytes = 100
         for _ in 0..<10 { _ = try store.performMaintenance() }
         #expect(store.currentSuperVersion().version.levels[0].count > 2)
         try LSMStoreTests.checkAll(store, Self.model(upTo: 9), "full")

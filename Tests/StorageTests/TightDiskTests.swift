@@ -75,13 +75,13 @@ import Testing
         // The content after each entry.
         var models: [[Int: [UInt8]]] = [[:]]
         var snapshot: (taken: any StoreSnapshot, hash: StoreHash)?
-        // The hash log writes as it applies, so it needs space for five entries.
+        // The hash log writes as it applies, so it needs space for two entries.
         let spaces = (kind == .lsm ? [8000, 60_000] : []) + [180_000, 2_000_000]
         for step in 1...300 {
             var model = models[models.count - 1]
             try NumberedKeys(store: store).write { try change(&model, &$0, &random) }
             models.append(model)
-            if step % (kind == .lsm ? 20 : 5) == 0 {
+            if step % (kind == .lsm ? 20 : 2) == 0 {
                 try leave(spaces.randomElement(using: &random)!, on: system)
             }
             try maintain(store, calls: Int.random(in: 0..<20, using: &random))

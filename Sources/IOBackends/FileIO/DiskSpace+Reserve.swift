@@ -11,7 +11,7 @@ extension DiskSpace {
     package var isTight: Bool { freeBytes < 2 * reserveBytes }
 
     /// The most bytes of one file that is written to free others. The rest stays for logs, whose writes must not fail.
-    package var scratchBytes: UInt64 { freeBytes(beyond: reserveBytes / 4) }
+    package var scratchBytes: UInt64 { freeBytes(beyond: reserveBytes / 8) }
 
     /// The free bytes that remain after `bytes` more are used.
     package func freeBytes(beyond bytes: UInt64) -> UInt64 { freeBytes - min(freeBytes, bytes) }

@@ -36,7 +36,7 @@ extension LSMStore {
         let (newest, count) = (memtables.last ?? oldest, memtables.count)
         // Nothing is freed before its deletes are flushed, so a flush may always take half of what is left.
         let space = options.leavesSpaceForLogs ? diskSpace : nil
-        let bytesMax = space.map { max($0.scratchBytes, $0.freeBytes / 2) } ?? .max
+        let bytesMax = space.map { max($0.freeBytes(beyond: $0.reserveBytes / 4), $0.freeBytes / 2) } ?? .max
         let tables: [Table]
         do throws(StorageError) {
             tables = try writeTable(level: 0, &maintenance) { (builder) throws(StorageError) in
