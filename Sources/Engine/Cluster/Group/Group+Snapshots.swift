@@ -201,6 +201,11 @@ extension Group {
         guard dropped > core.snapshot.index, !isInstalling else { return }
         core.compact(through: min(dropped, core.commitIndex))
         snapshots?.source.counters.noteCompaction()
+        guard !context.lowMembers.isEmpty, snapshots?.source.store is any SizedSnapshotStore else { return }
+        // A full follower drops appends without an answer. Only a probe shows the core that it needs a snapshot now.
+        for member in core.progress where context.lowMembers.contains(member.id) && member.match < dropped {
+            step(.unreachable(member.id))
+        }
     }
 
     // MARK: installing a snapshot
