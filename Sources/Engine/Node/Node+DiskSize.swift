@@ -17,6 +17,8 @@ extension Node.Options {
         options.reserveBytes = reserve
         options.log.segmentBytes = min(log.segmentBytes, reserve)
         options.storage.lsm.memtableBytes = min(storage.lsm.memtableBytes, Int(reserve / 4))
+        // The memory that this saves spares writers the wait for each of the many flushes.
+        options.storage.lsm.overlapBytes = storage.lsm.memtableBytes - options.storage.lsm.memtableBytes
         options.storage.lsm.tableBytes = min(storage.lsm.tableBytes, reserve / 4)
         options.storage.lsm.levelBaseBytes = min(storage.lsm.levelBaseBytes, reserve)
         options.storage.hashLog.fileBytes = min(storage.hashLog.fileBytes, Int(reserve / 4))

@@ -45,6 +45,8 @@ public struct LSMOptions: Sendable, Hashable {
     /// Whether the store shares its disk with logs that must not run out of space. If so, applied entries wait in
     /// memory instead of taking the last free bytes.
     package var leavesSpaceForLogs: Bool = false
+    /// The bytes of the next memtable that writers may fill during a flush, on top of the usual allowance.
+    package var overlapBytes: Int = 0
 
     /// The smallest allowed `memtableBytes`.
     public static let memtableBytesMin = 16 << 10

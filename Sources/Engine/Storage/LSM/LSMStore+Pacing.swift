@@ -26,7 +26,7 @@ extension LSMStore {
     /// - Parameter filled: bytes in the active memtable.
     func paceOverlap(filled: Int) {
         let allowed = options.memtableBytes / Self.overlapStart + writtenOut.load(ordering: .relaxed) / Self.overlap
-        let excess = max(0, filled - allowed)
+        let excess = max(0, filled - allowed - options.overlapBytes)
         // 1 ns per byte for each 4 KiB of excess. This feedback converges on the allowed write rate.
         let perByte = min(UInt64(excess >> 12), Self.overlapDelayLimit(filled: filled, of: options.memtableBytes))
         overlapDelayPerByte.store(perByte << Self.delayFraction, ordering: .relaxed)
