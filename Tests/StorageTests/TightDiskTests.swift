@@ -1,4 +1,4 @@
-// A store whose disk is always nearly full frees what is deleted, and holds the same as a model, also after a power cut.
+// A store whose disk is always nearly full frees what is deleted, and agrees with a model, also after a power cut.
 import Base
 import FileIO
 import SimulatedIO

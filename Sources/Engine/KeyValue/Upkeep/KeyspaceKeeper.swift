@@ -125,7 +125,7 @@ package final class KeyspaceKeeper: Sendable {
         }
     }
 
-    /// History keeps each deleted value, so on a nearly full disk it must go for a deletion to free anything. Turning it
+    /// History keeps each deleted value, so on a nearly full disk it must go for a deletion to free space. Turning it
     /// off and on deletes it in one step, where sweeps would wait behind the writes that have no space.
     private func dropHistoryForSpace(now: UInt64) {
         let budget = service.inbox.diskBudget

@@ -1,5 +1,5 @@
 // A purge rewrites a table in its own level, without the entries that newer tables hide. Unlike a compaction, it needs
-// disk space only for the live part of that one table. It must never count a memtable as hiding an entry: after a crash,
+// space only for the live part of that one table. It must never count a memtable as hiding an entry: after a crash,
 // the log is replayed on the tables, and must find there what it found the first time.
 
 /// One table, or neighbours in level 0, with the tables that a read asks before and after them.
