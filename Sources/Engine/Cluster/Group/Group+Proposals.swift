@@ -21,9 +21,10 @@ extension Group {
     func proposeWaiting() -> [Proposal] {
         guard !proposals.isEmpty else { return [] }
         guard core.role == .leader else { return proposals.drain() }
-        let due = isTransferring ? [] : drainDue()
+        var due = isTransferring ? [] : drainDue()
         if due.isEmpty { return [] }
-        let (admitted, followers) = admit(due.filter { !refuseUnreadable($0) && !refuseGrowth($0) })
+        due.removeAll { refuseUnreadable($0) || refuseGrowth($0) }
+        let (admitted, followers) = admit(due)
         if admitted.isEmpty {
             follow(followers)
             return []
@@ -227,7 +228,8 @@ extension Group {
             for (_, proposal) in entry.proposals where proposal.wait == .appended {
                 log.whenDurable(answer: proposal, with: base)
             }
-            let waiting = entry.proposals.filter { $0.proposal.wait == .applied }
+            let allWait = entry.proposals.allSatisfy { $0.proposal.wait == .applied }
+            let waiting = allWait ? entry.proposals : entry.proposals.filter { $0.proposal.wait == .applied }
             if !waiting.isEmpty { writes.append(PendingWrites.Entry(index: index, term: term, proposals: waiting)) }
             offset += UInt64(records)
         }
