@@ -292,12 +292,15 @@ package final class EmbeddedCluster {
 
     /// Waits until one node leads and every running, undisturbed node knows it.
     package func waitForLeader(seconds: Double = EmbeddedCluster.startSeconds) throws(LoadGenError) -> Int {
-        let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
+        let start = MonotonicClock.now()
+        let deadline = start + UInt64(seconds * 1e9)
         while MonotonicClock.now() < deadline {
             try Interruption.check()
             try checkAlive()
-            if let leader = leader() {
-                let reports = reachable.map { nodes[$0].probe.status() }
+            // On a busy machine, a node under load takes seconds for any answer.
+            let answerSeconds = max(0.5, Double(MonotonicClock.now() - start) / 4e9)
+            if let leader = leader(answerSeconds: answerSeconds) {
+                let reports = reachable.map { nodes[$0].probe.status(seconds: answerSeconds) }
                 if reports.allSatisfy({ $0?.leader == leader.report.nodeId }) { return leader.index }
             }
             MonotonicClock.sleep(seconds: 0.02)

@@ -29,10 +29,10 @@ package protocol DisturbableCluster {
 
 extension DisturbableCluster {
     /// The member that leads the keys now, as the members themselves see it: the newest term wins.
-    package func leader() -> (index: Int, report: NodeReport)? {
+    package func leader(answerSeconds: Double = 0.5) -> (index: Int, report: NodeReport)? {
         var best: (index: Int, report: NodeReport)?
         for index in reachable {
-            guard let report = probes[index].status(), report.isLeader else { continue }
+            guard let report = probes[index].status(seconds: answerSeconds), report.isLeader else { continue }
             if report.term > best?.report.term ?? 0 { best = (index, report) }
         }
         return best
