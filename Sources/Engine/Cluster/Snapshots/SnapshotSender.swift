@@ -183,7 +183,6 @@ struct SnapshotSender {
         switch message.content {
         case .want(let files):
             guard self.transfer?.restart(with: files, now: now) == true else { return }
-            checkpoint?.refusedSince = nil
             sendChunks(now: now, into: &effects)
         case .received(let count):
             self.transfer?.acknowledge(count, now: now)
@@ -194,7 +193,7 @@ struct SnapshotSender {
                     (.snapshotFailed, "\(source.group): member \(peer) refused the snapshot: \(reason)"))
             }
             end(index: index, now: now, into: &effects)
-            if index == 0 { noteRefusal(now: now, into: &effects) }
+            if index == 0 { noteRefusal(now: now, into: &effects) } else { checkpoint?.refusedSince = nil }
         case .offer, .chunk:
             break
         }
