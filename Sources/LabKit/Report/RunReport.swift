@@ -280,6 +280,12 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     public var cost: OperationCost?
     /// `RESP` or `gRPC` for the suite's writes of keys; nil for other scenarios, and in runs of older versions.
     public var frontEnd: String?
+    /// The longest time in the window without a completed operation; nil when unknown.
+    package var stallSeconds: Double?
+    /// The generator's own processor time for one operation; nil when unknown.
+    package var generatorSecondsPerOperation: Double?
+    /// The resident memory that one full memtable added to the process; only in `skiplist_free`.
+    package var residentBytes: UInt64?
 
     var clientsText: String { NumberText.counted(clients, "client") }
 
