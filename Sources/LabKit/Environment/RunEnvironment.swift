@@ -65,20 +65,28 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     public static func capture(
         dataFolder: String, checkout: String?, built: String? = builtCommit
     ) -> RunEnvironment {
+        var environment = captureMachine(dataFolder: dataFolder, built: built)
+        environment.swift = swiftVersion()
+        guard let git = checkout.map({ GitState.capture(folder: $0) }) else { return environment }
+        if git.commit != unknown { environment.commit = git.commit }
+        (environment.branch, environment.dirty) = (git.branch, git.dirty)
+        return environment
+    }
+
+    /// As ``capture(dataFolder:checkout:built:)``, but starts no process: Swift and the branch stay unknown.
+    package static func captureMachine(dataFolder: String, built: String? = builtCommit) -> RunEnvironment {
         let mount = mountPoint(of: dataFolder, mounts: text("/proc/self/mounts") ?? "")
         let cpuInfo = text("/proc/cpuinfo") ?? ""
         var names = utsname()
         uname(&names)
-        let git = checkout.map { GitState.capture(folder: $0) }
-        let checkedOut: String? = git?.commit == unknown ? nil : git?.commit
         return RunEnvironment(
             host: string(names.nodename), kernel: string(names.release),
             cpu: field("model name", in: cpuInfo) ?? unknown, vcpus: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
             memoryBytes: UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES)))) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE)))),
             hypervisor: hypervisor(cpuInfo), fileSystem: mount?.kind ?? unknown,
             mountOptions: mount?.options ?? unknown,
-            swift: swiftVersion(), build: isDebugBuild ? "debug" : "release", commit: checkedOut ?? built ?? unknown,
-            branch: git?.branch ?? unknown, dirty: git?.dirty ?? false)
+            swift: unknown, build: isDebugBuild ? "debug" : "release", commit: built ?? unknown, branch: unknown,
+            dirty: false)
     }
 
     /// The first seven digits of the commit, for use in names.

@@ -28,9 +28,11 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
     public var metrics: [Metric]
     /// `git_commit`, `branch`, `suite` and the identity labels of run.prom.
     public var attributes: [String: String]
-    /// The sorted command-line options, such as `--fault=kill`, except seed, name, results and progress. Nil in lines
-    /// from older versions.
+    /// The sorted command-line options, such as `--fault=kill`, except seed, name, results and progress; then the
+    /// servers' settings from the environment or a file. Nil in lines from older versions.
     public var options: [String]?
+    /// The labels `load` and `name` of run.prom; nil in lines from older versions.
+    var labels: [String: String]?
 
     /// Whether the verdict is `valid`.
     public var isValid: Bool { verdict == "valid" }
@@ -46,6 +48,7 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
         attributes["git_commit"] = report.servers?.commit ?? report.environment.commit
         attributes["branch"] = report.servers == nil ? report.environment.branch : nil
         options = Self.options(of: report)
+        labels = ["load": report.identity.load, "name": report.identity.name].compactMapValues(\.self)
         metrics = []
         for result in report.scenarios {
             metrics.append(Metric(name: result.scenario + ".rate", unit: "ops/s", value: result.operationsPerSecond))
@@ -63,16 +66,9 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
     }
 
     private static func options(of report: RunReport) -> [String] {
-        var options: [String] = []
-        for word in report.command.dropFirst() where word != report.suite {
-            if let last = options.last, last.hasPrefix("--"), !last.contains("="), !word.hasPrefix("--") {
-                options[options.count - 1] = "\(last)=\(word)"
-            } else {
-                options.append(word)
-            }
-        }
+        let options = LoadLabel.options(of: report.command.dropFirst(), suite: report.suite)
         let ignored = ["--seed=", "--name=", "--results=", "--progress="]
-        return options.filter { option in !ignored.contains(where: option.hasPrefix) }.sorted()
+        return options.filter { option in !ignored.contains(where: option.hasPrefix) } + report.inheritedSettings
     }
 
     static let quantiles: [(Double, String)] = [(0.5, "p50"), (0.99, "p99"), (0.999, "p999"), (1, "max")]
@@ -153,6 +149,7 @@ public enum RunHistory {
         var series: [String: [Int64: Double]] = [:]
         for entry in entries where entry.isValid {
             let identity = entry.attributes.filter { !["git_commit", "branch"].contains($0.key) }
+                .merging(entry.labels ?? [:]) { first, _ in first }
                 .sorted { $0.key < $1.key }.map { OpenMetricsText.Label($0.key, $0.value) }
             for metric in entry.metrics {
                 guard let dot = metric.name.lastIndex(of: ".") else { continue }

@@ -1,6 +1,39 @@
 // What one operation costs the servers. Counters of all nodes are read before and after a load, and their growth is
 // divided by the operations that succeeded between the two readings. A cost that one node does not report is unknown.
 
+/// The memory of one server, or the sum of several. A size that can't be read is nil.
+package struct ServerMemory: Codable, Hashable, Sendable {
+    package var residentBytes: UInt64
+    /// The highest resident size since the start.
+    package var peakResidentBytes: UInt64?
+    /// The resident size with each shared page divided among its processes (PSS).
+    package var proportionalBytes: UInt64?
+    /// The resident size without the pages of mapped files.
+    package var anonymousBytes: UInt64?
+
+    package init(
+        residentBytes: UInt64, peakResidentBytes: UInt64?, proportionalBytes: UInt64?, anonymousBytes: UInt64?
+    ) {
+        self.residentBytes = residentBytes
+        self.peakResidentBytes = peakResidentBytes
+        self.proportionalBytes = proportionalBytes
+        self.anonymousBytes = anonymousBytes
+    }
+
+    /// Nil unless the memory of every server is known.
+    static func sum(_ servers: [ServerMemory?]) -> ServerMemory? {
+        func sum(_ size: (ServerMemory) -> UInt64?) -> UInt64? {
+            let known = servers.compactMap { $0.flatMap(size) }
+            return known.count == servers.count ? known.reduce(0, &+) : nil
+        }
+        return sum(\.residentBytes).map {
+            ServerMemory(
+                residentBytes: $0, peakResidentBytes: sum(\.peakResidentBytes),
+                proportionalBytes: sum(\.proportionalBytes), anonymousBytes: sum(\.anonymousBytes))
+        }
+    }
+}
+
 /// The counters of one server at one moment. A counter that can't be read is nil.
 public struct ServerCounters: Hashable, Sendable {
     /// When the process started, since 1970. Another value means that the counters began again at zero.
@@ -11,6 +44,7 @@ public struct ServerCounters: Hashable, Sendable {
     public var deviceBytes: Double?
     /// Durable writes of the replicated logs.
     public var syncs: Double?
+    package var memory: ServerMemory?
 
     /// Makes a reading from the counters that are known.
     public init(startSeconds: Double?, cpuSeconds: Double?, deviceBytes: Double?, syncs: Double?) {
@@ -31,6 +65,8 @@ public struct OperationCost: Codable, Hashable, Sendable {
     public var deviceBytes: Double?
     /// Durable log writes per operation.
     public var syncs: Double?
+    /// The memory of all servers at the second reading; not divided by the operations.
+    package var memory: ServerMemory?
 }
 
 extension OperationCost {
@@ -51,7 +87,7 @@ extension OperationCost {
         }
         self.init(
             operations: operations, cpuSeconds: each(\.cpuSeconds), deviceBytes: each(\.deviceBytes),
-            syncs: each(\.syncs))
+            syncs: each(\.syncs), memory: ServerMemory.sum(after.map(\.memory)))
     }
 
     /// Combines generators that began together. Each saw the servers work for all of them, so the largest total counts
@@ -66,7 +102,7 @@ extension OperationCost {
         }
         return OperationCost(
             operations: operations, cpuSeconds: each(\.cpuSeconds), deviceBytes: each(\.deviceBytes),
-            syncs: each(\.syncs))
+            syncs: each(\.syncs), memory: known.last?.memory)
     }
 
     /// Checks that servers which promise durable writes did sync. Call it for a scenario that writes.

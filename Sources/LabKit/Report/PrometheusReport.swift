@@ -158,6 +158,9 @@ public enum PrometheusReport {
         gauge("loadgen_operation_cpu_seconds", "Processor time of all servers per operation.", \.cpuSeconds)
         gauge("loadgen_operation_device_bytes", "Bytes that all servers wrote to storage per operation.", \.deviceBytes)
         gauge("loadgen_operation_syncs", "Durable log writes of all servers per operation.", \.syncs)
+        gauge("loadgen_server_resident_bytes", "Memory of all servers that is in RAM after a scenario.") {
+            $0.memory.map { Double($0.residentBytes) }
+        }
     }
 
     private static func failover(_ result: FailoverResult, _ identity: Labels, _ text: inout PrometheusText) {

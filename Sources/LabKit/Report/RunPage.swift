@@ -181,6 +181,8 @@ public enum RunPage {
         var command = report.command
         let hasSeed = command.contains { $0 == "--seed" || $0.starts(with: "--seed=") }
         if !hasSeed { command += ["--seed", "\(report.seed)"] }
+        let inherited = report.inheritedSettings
+        if !inherited.isEmpty { command = ["env"] + inherited + command }
         facts.append(("once more", command.map(\.shellWord).joined(separator: " ")))
         let rows = facts.map { "<dt>\(Page.escaped($0.0))</dt><dd>\(Page.escaped($0.1))</dd>\n" }
         return "<dl>\n" + rows.joined() + "</dl>\n"

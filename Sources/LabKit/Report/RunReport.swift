@@ -42,8 +42,10 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var identity: RunIdentity
     /// The machine, toolchain and commit of LoadGen.
     public var environment: RunEnvironment
-    /// The build that an external cluster reports; nil for other targets.
+    /// The build that an external cluster reports, or that `--server` named; nil for other targets.
     public var servers: ServerBuild?
+    /// The settings of the servers that LoadGen started; nil for other servers, and in runs of older versions.
+    package var serverSettings: [ServerSetting]?
     /// The disk's own time for a durable write, if measured.
     public var floor: DiskFloor?
     /// Timer, loopback and memcpy; nil when LoadGen did not start the servers, and in runs of older versions.
@@ -133,6 +135,10 @@ public struct RunIdentity: Codable, Hashable, Sendable {
     public var fault: String?
     /// `tls`, or `full` for TLS with a user's permissions; nil without security.
     public var security: String?
+    /// What shaped the load, from the command line; nil in runs of older versions.
+    package var load: String?
+    /// The name that the user gave the run, if any.
+    package var name: String?
 
     /// Creates an identity without a security label.
     public init(
@@ -158,8 +164,9 @@ public struct RunIdentity: Codable, Hashable, Sendable {
     }
 
     /// The labels of metrics. `fault` becomes `disk_fault`, because failover and chaos samples have their own `fault`.
-    var metricLabels: [(name: String, value: String)] {
+    package var metricLabels: [(name: String, value: String)] {
         labels.map { $0.name == "fault" ? ("disk_fault", $0.value) : $0 }
+            + [("load", load), ("name", name)].compactMap { name, value in value.map { (name, $0) } }
     }
 
     private var securityLabels: [(name: String, value: String)] {
@@ -307,8 +314,10 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
 }
 
 extension RunReport {
-    /// Sets `run` from the report's current fields. The name must not change after the files are written.
+    /// Sets `run` and the labels of the load from the report's current fields. They must not change after the files
+    /// are written.
     public mutating func nameRun(started: WallTime) {
+        (identity.load, identity.name) = (LoadLabel.text(of: self), name)
         run = RunID.make(
             started: started, environment: environment, suite: name ?? suite, backend: identity.backend,
             allocator: identity.allocator, seed: seed ^ UInt64(bitPattern: started.milliseconds))

@@ -44,6 +44,8 @@ package final class EmbeddedCluster {
         /// Whether the nodes' wall clocks can be set; needs a C compiler.
         package var hasFalseClocks: Bool
         package var security: SecurityLevel
+        /// The share of the time in which the nodes are stopped.
+        package var stoppedShare: Double = 0
 
         package init(
             nodes: Int = 3, folder: String, keepData: Bool = false, seed: UInt64, serverArguments: [String] = [],
@@ -69,6 +71,7 @@ package final class EmbeddedCluster {
     private var keepsData: Bool
     private let options: Options
     private let executable: String
+    private var slowDown: SlowDown?
 
     package static let startSeconds = 20.0
     static let stopSeconds = 10.0
@@ -117,6 +120,7 @@ package final class EmbeddedCluster {
             }
             nodes.append(node)
         }
+        if options.stoppedShare > 0 { slowDown = SlowDown(share: options.stoppedShare) }
     }
 
     /// Keeps the data after shutdown, so that a failure can be investigated.
@@ -247,8 +251,10 @@ package final class EmbeddedCluster {
         nodes[index].isDisturbed = false
         let line =
             nodes[index].entry + [executable] + nodes[index].arguments + (nodes[index].joins ? ["--join"] : [])
-        nodes[index].process = try ChildProcess(
+        let process = try ChildProcess(
             executable: line[0], arguments: Array(line.dropFirst()), logPath: nodes[index].logPath)
+        nodes[index].process = process
+        slowDown?.add(process)
     }
 
     /// SIGKILL.
@@ -275,6 +281,8 @@ package final class EmbeddedCluster {
 
     /// Kills the remaining nodes. Unless the data is to be kept, removes it, and the logs too if `keepLogs` is false.
     package func close(keepLogs: Bool) {
+        slowDown?.end()
+        slowDown = nil
         for index in nodes.indices {
             nodes[index].process?.killNow()
             nodes[index].process = nil

@@ -32,6 +32,8 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
     var transport: String?
 
+    @OptionGroup var servers: ServerOptions
+
     @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
     var security = SecurityLevel.off
 
@@ -63,16 +65,19 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
             throw .usage("--nodes must be between 1 and \(SuitePlan.nodesMax)")
         }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: debugOk)
+        let server = try servers.program()
+        let runtimeOptions = [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport)]
+        var flags = runtimeOptions.flatMap { name, word in word.map { ["--" + name, $0] } ?? [] }
+        flags += try servers.arguments()
+        _ = try server.settings(flags)
         SignalThread.start()
         let data = URL(fileURLWithPath: folder).path + "/cluster-\(getpid())"
         let claim = try DataClaim(data, keepsData: keepData)
-        let runtimeOptions = [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport)]
-        let cluster = try EmbeddedCluster(
-            EmbeddedCluster.Options(
-                nodes: nodes, folder: data, keepData: keepData, seed: UInt64(getpid()),
-                serverArguments: runtimeOptions.flatMap { name, word in word.map { ["--" + name, $0] } ?? [] },
-                security: security),
-            serverExecutable: try EmbeddedCluster.serverExecutable())
+        var options = EmbeddedCluster.Options(
+            nodes: nodes, folder: data, keepData: keepData, seed: UInt64(getpid()), serverArguments: flags,
+            security: security)
+        options.stoppedShare = servers.stoppedShare
+        let cluster = try EmbeddedCluster(options, serverExecutable: server.path)
         defer {
             cluster.close(keepLogs: keepData)
             claim.release()

@@ -24,15 +24,16 @@ enum LabRun {
     ///   - arguments: of this process.
     static func run(_ stages: [Stage], arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let options = stages[0].command.options
-        let plans = try plans(stages)
+        var plans = try plans(stages)
         guard plans.count == 1 || !options.json else {
             throw .usage("--json prints one document, and this makes \(plans.count): read the run.json of each")
         }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: options.debugOk)
         SignalThread.start()
         let external = try options.externalTarget(speaksEtcd: plans[0].kind == .kubernetes)
-        if let external { for plan in plans { try check(plan, on: external) } }
-        if !options.noWrite { warnIfUnwritable(results: options.results) }
+        let settings = try prepare(&plans, on: external, options)
+        if options.checkOnly { return .success }
+        if !options.noWrite, options.sample == nil { warnIfUnwritable(results: options.results) }
         var estimates: [Double] = plans.map { $0.expectedSeconds(isEmbedded: external == nil) ?? 0 }
         let export = try LiveExport(options.live)
         var last: RunReport?
@@ -45,9 +46,9 @@ enum LabRun {
                 StandardError.write("run \(plans.count - estimates.count + 1) of \(plans.count); about \(left) left\n")
             }
             estimates.removeFirst()
-            let report = try run(plan, external, export, results: options.noWrite ? nil : options.results)
+            let report = try run(plan, external, export, options, settings: settings[plan.serverArguments])
             last = report
-            finish(report, options)
+            try finish(report, options)
             if let failover = report.failover { failovers.append(failover) }
             overview.add([
                 report.command.dropFirst().joined(separator: " "), report.run, NumberText.fixed(report.seconds, 0),
@@ -92,6 +93,30 @@ enum LabRun {
         return plans
     }
 
+    /// Refuses what the servers can't do, and tells the plans the processes of external ones.
+    /// - Returns: the settings of the servers that LoadGen will start, by their arguments.
+    private static func prepare(
+        _ plans: inout [SuitePlan], on external: Target?, _ options: LabOptions
+    ) throws(LoadGenError) -> [[String]: [ServerSetting]] {
+        var settings: [[String]: [ServerSetting]] = [:]
+        guard let external else {
+            let server = try options.servers.program()
+            for plan in plans where settings[plan.serverArguments] == nil {
+                // With --security, LoadGen gives each node its own certificate and token.
+                settings[plan.serverArguments] = try server.settings(plan.serverArguments)?.filter {
+                    plan.security == .off || !($0.name.hasPrefix("tls.") || $0.name.hasPrefix("auth."))
+                }
+            }
+            return settings
+        }
+        let processes = try options.processes(of: external)
+        for index in plans.indices {
+            try check(plans[index], on: external)
+            plans[index].serverProcesses = processes
+        }
+        return settings
+    }
+
     private static func check(_ plan: SuitePlan, on target: Target) throws(LoadGenError) {
         guard plan.kind == .failover, target.respEndpoints.isEmpty else { return }
         throw .cluster(
@@ -109,27 +134,31 @@ enum LabRun {
                 + "place with --results DIR\n")
     }
 
-    /// - Parameter results: the folder for partial results during the run; nil writes none.
     private static func run(
-        _ plan: SuitePlan, _ external: Target?, _ export: LiveExport, results: String?
+        _ plan: SuitePlan, _ external: Target?, _ export: LiveExport, _ options: LabOptions,
+        settings: [ServerSetting]?
     ) throws(LoadGenError) -> RunReport {
         let started = WallTime.now()
         let folder = FileManager.default.currentDirectoryPath
         var report = emptyReport(plan, started: started, folder: folder, external)
+        report.serverSettings = settings
+        if options.servers.isOtherBuild { report.servers = try options.servers.program().build }
+        report.nameRun(started: started)
         let target: Target
         var claim: DataClaim?
         if let external {
             target = external
         } else {
             // The run's name includes facts that the servers report, so it is not known yet.
-            let data = "\(folder)/.bench-data/\(started.compact)-\(getpid())"
+            let parent = options.sample.map { URL(fileURLWithPath: $0).deletingLastPathComponent().path }
+            let data = "\(parent ?? folder + "/.bench-data")/\(started.compact)-\(getpid())"
             claim = try DataClaim(data, keepsData: plan.keepData)
             // Probe before choosing the ports, so that the nodes bind them soon after the choice.
-            report.machineFloors = MachineFloors.probe()
-            target = try embedded(plan, folder: data)
-            report.floor = try probe(folder: data)
+            if !plan.isSample { report.machineFloors = MachineFloors.probe() }
+            target = try embedded(plan, options.servers, folder: data)
+            if !plan.isSample { report.floor = try probe(folder: data) }
         }
-        let partial = results.map { PartialRun(results: $0) }
+        let partial = options.noWrite || plan.isSample ? nil : PartialRun(results: options.results)
         let suite = Suite(plan, target: target, report: report, started: started, partial: partial)
         export.follow(suite.progress.recorder)
         report = suite.run()
@@ -143,7 +172,8 @@ enum LabRun {
     ) -> RunReport {
         let executable = try? PackageCheckout.runningExecutable()
         let checkout = executable.flatMap { PackageCheckout.containing(executable: $0)?.folder }
-        let environment = RunEnvironment.capture(dataFolder: folder, checkout: checkout)
+        let environment: RunEnvironment =
+            plan.isSample ? .captureMachine(dataFolder: folder) : .capture(dataFolder: folder, checkout: checkout)
         let running = external?.running
         var nodes: Int = running?.members.count ?? plan.nodes
         if case .etcd(let endpoints) = external { nodes = endpoints.count }
@@ -163,12 +193,15 @@ enum LabRun {
         return report
     }
 
-    private static func embedded(_ plan: SuitePlan, folder: String) throws(LoadGenError) -> Target {
-        let server = try EmbeddedCluster.serverExecutable()
+    private static func embedded(
+        _ plan: SuitePlan, _ servers: ServerOptions, folder: String
+    ) throws(LoadGenError) -> Target {
+        let server = try servers.program().path
         var options = EmbeddedCluster.Options(
             nodes: plan.nodes, folder: folder, keepData: plan.keepData, seed: plan.seed ^ UInt64(getpid()),
             serverArguments: plan.serverArguments, network: plan.network)
         options.security = plan.security
+        options.stoppedShare = servers.stoppedShare
         options.hasFalseClocks =
             plan.kind == .chaos && plan.chaosFaults.contains(where: \.needsFalseClock) && ClockShift.isPossible
         return .embedded(try EmbeddedCluster(options, serverExecutable: server))
@@ -182,7 +215,14 @@ enum LabRun {
         }
     }
 
-    private static func finish(_ report: RunReport, _ options: LabOptions) {
+    private static func finish(_ report: RunReport, _ options: LabOptions) throws(LoadGenError) {
+        if let file = options.sample {
+            do {
+                return try JSONReport.encode(report).write(toFile: file, atomically: false, encoding: .utf8)
+            } catch {
+                throw .failed("the result could not be written to \(file): \(error)")
+            }
+        }
         var files: [String] = []
         if !options.noWrite {
             do {

@@ -32,20 +32,52 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
             StandardError.write("differs from that run: \(difference)\n")
         }
         let line = Self.command(report)
+        let changes = Self.changes(to: ProcessInfo.processInfo.environment, for: report)
+        let prefix = changes.isEmpty ? [] : ["env"] + changes
         guard run else {
-            let typed: [String] = [ProgramName.loadGen] + line.dropFirst()
+            let typed: [String] = prefix + [ProgramName.loadGen] + line.dropFirst()
             StandardOutput.write(typed.map(Self.quoted).joined(separator: " ") + "\n")
             return .success
         }
-        let argv: [UnsafeMutablePointer<CChar>?] = ([executable] + line.dropFirst()).map { strdup($0) } + [nil]
-        execv(executable, argv)
+        let words = prefix + [executable] + line.dropFirst()
+        let argv: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+        execvp(words[0], argv)
         throw .failed("can't start \(executable): \(String(cString: strerror(errno)))")
     }
 
     /// Returns the run's command line. Adds `--seed` if the run chose its seed at random.
     static func command(_ report: RunReport) -> [String] {
         let hasSeed = report.command.contains { $0 == "--seed" || $0.hasPrefix("--seed=") }
-        return report.command + (hasSeed ? [] : ["--seed", "\(report.seed)"])
+        var line = report.command
+        if report.serverSettings != nil {
+            for index in line.indices.dropFirst() {
+                if line[index - 1] == "--server-options" {
+                    line[index] = withoutFile(line[index])
+                } else if line[index].hasPrefix("--server-options=") {
+                    line[index] = "--server-options=" + withoutFile(String(line[index].drop { $0 != "=" }.dropFirst()))
+                }
+            }
+        }
+        return line + (hasSeed ? [] : ["--seed", "\(report.seed)"])
+    }
+
+    /// Takes `--config FILE` out of the servers' flags. The file may have changed, and the run knows what it held.
+    private static func withoutFile(_ flags: String) -> String {
+        guard var words = try? ShellWords.split(flags, of: "--server-options"),
+            let place = words.firstIndex(where: { $0.wholeMatch(of: /--?config(=.*)?/) != nil })
+        else { return flags }
+        words.removeSubrange(place..<min(words.count, place + (words[place].contains("=") ? 1 : 2)))
+        return words.map(quoted).joined(separator: " ")
+    }
+
+    /// Returns the arguments of `env` that give the servers the run's settings, and no others.
+    static func changes(to environment: [String: String], for report: RunReport) -> [String] {
+        guard report.serverSettings != nil else { return [] }
+        let inherited = report.inheritedSettings
+        let others = environment.keys.filter { name in
+            name.hasPrefix("STRATA_") && !inherited.contains { $0.hasPrefix(name + "=") }
+        }
+        return others.sorted().flatMap { ["-u", $0] } + inherited
     }
 
     /// Describes the differences between two environments that may change the results.

@@ -108,7 +108,7 @@ struct StorageOutcome: Sendable {
             for outcome in outcomes {
                 guard let value = value(outcome) else { continue }
                 text.sample(
-                    name, identity.labels + [("scenario", "storage_\(outcome.verb.rawValue)")], value)
+                    name, identity.metricLabels + [("scenario", "storage_\(outcome.verb.rawValue)")], value)
             }
         }
         gauge("loadgen_storage_written_bytes", "Bytes sent to storage during the verb (/proc/self/io).") {

@@ -22,6 +22,6 @@ enum CompactionDebt {
 extension Target {
     /// The largest compaction debt of a server, in bytes; nil when it is not known.
     func compactionDebt() -> Double? {
-        scrape().compactMap { metricValue("strata_store_compaction_debt_bytes", in: $0.metrics) }.max()
+        scrape().compactMap { metricValue("strata_store_compaction_debt_bytes", in: $0) }.max()
     }
 }

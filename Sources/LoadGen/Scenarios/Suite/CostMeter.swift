@@ -31,23 +31,34 @@ struct CostMeter {
 }
 
 extension Target {
-    /// The counters of every server; empty when one has no HTTP listener or does not answer within a second.
-    func counters() -> [ServerCounters] {
-        scrape().map { ServerCounters(metrics: $0.metrics, deviceBytes: $0.pid.flatMap(ProcessFacts.deviceBytes(of:))) }
+    /// The counters of every server, from its process if that is known, and from its `/metrics` if it has them.
+    /// - Parameter processes: those of servers that LoadGen did not start.
+    func counters(processes: [Int32]) -> [ServerCounters] {
+        let metrics = scrape()
+        let processes = cluster?.processes.map(\.pid) ?? processes
+        guard !processes.isEmpty else { return metrics.map { ServerCounters(metrics: $0, deviceBytes: nil) } }
+        // Only sums are used, so it does not matter which answer goes with which process.
+        return processes.enumerated().map { index, pid in
+            var counters = ServerCounters(
+                metrics: metrics.count == processes.count ? metrics[index] : [],
+                deviceBytes: ProcessFacts.deviceBytes(of: pid))
+            counters.cpuSeconds = ServerProcess.processorSeconds(of: pid)
+            counters.memory = ServerProcess.memory(of: pid)
+            return counters
+        }
     }
 
-    /// Returns each server's `/metrics`, with its process id if LoadGen started it; empty if any server fails.
-    func scrape() -> [(metrics: [UInt8], pid: Int32?)] {
-        var servers: [(probe: NodeProbe?, pid: Int32?)] = []
-        for node in cluster?.nodes ?? [] { servers.append((node.probe, node.process?.pid)) }
+    /// Returns each server's `/metrics`; empty if one has no HTTP listener or does not answer within a second.
+    func scrape() -> [[UInt8]] {
+        var probes: [NodeProbe?] = cluster?.nodes.map(\.probe) ?? []
         for member in running?.members ?? [] {
             let address = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
-            servers.append((address.map { NodeProbe(address: $0) }, nil))
+            probes.append(address.map { NodeProbe(address: $0) })
         }
-        var answers: [(metrics: [UInt8], pid: Int32?)] = []
-        for (probe, pid) in servers {
+        var answers: [[UInt8]] = []
+        for probe in probes {
             guard let body = probe?.get("/metrics", seconds: 1) else { return [] }
-            answers.append((body, pid))
+            answers.append(body)
         }
         return answers
     }

@@ -1,5 +1,5 @@
 // The options shared by the commands that measure a cluster. All are optional. Those that LoadGen only passes on, such
-// as `--io`, are validated by the servers.
+// as `--io`, are validated by the server's program before anything starts.
 package import ArgumentParser
 import Base
 import CommandOptions
@@ -53,6 +53,15 @@ package struct LabOptions: ParsableArguments {
 
     @Option(help: "How the servers talk to each other: tcp or grpc.", transform: TypedValue.word)
     package var transport: String?
+
+    @OptionGroup package var servers: ServerOptions
+
+    @Option(
+        help: """
+            With --endpoints: the process ids of all servers, for their processor time and memory (default: the \
+            processes of this machine that listen there).
+            """)
+    var serverProcesses: String?
 
     @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
     package var security = SecurityLevel.off
@@ -113,14 +122,26 @@ package struct LabOptions: ParsableArguments {
     @Flag(help: "Run a debug build as it is; the run is marked invalid.")
     package var debugOk = false
 
+    /// For a comparison: a file for run.json, in place of all other results.
+    @Option(help: .hidden)
+    package var sample: String?
+
+    /// For a comparison: checks the command line and the servers' settings, and measures nothing.
+    @Flag(help: .hidden)
+    package var checkOnly: Bool = false
+
     package init() {}
 
     /// Returns the options to pass to the servers, which validate the values.
     /// - Parameter diskFaults: for the servers' --fault.
-    private func serverArguments(diskFaults: [String]) -> [String] {
+    private func serverArguments(diskFaults: [String]) throws(LoadGenError) -> [String] {
+        let further = try servers.arguments()
+        if further.contains(where: { $0.drop { $0 == "-" }.prefix { $0 != "=" } == "fault" }) {
+            throw .usage("LoadGen adds faults of its own: give --fault outside of --server-options")
+        }
         let disk = diskFaults.isEmpty ? nil : diskFaults.joined(separator: ",")
         return [("io", io), ("allocator", allocator), ("engine", engine), ("transport", transport), ("fault", disk)]
-            .flatMap { name, word in word.map { ["--" + name, $0] } ?? [] }
+            .flatMap { name, word in word.map { ["--" + name, $0] } ?? [] } + further
     }
 
     /// Splits the values of --fault into leader faults and disk faults.
@@ -142,7 +163,7 @@ package struct LabOptions: ParsableArguments {
         for fault in faults {
             plan.fault = fault
             plan.network = try network(needsPartitions: fault.needsPartitions)
-            plan.serverArguments = serverArguments(diskFaults: self.faults(kind).disk + fault.diskFaults)
+            plan.serverArguments = try serverArguments(diskFaults: self.faults(kind).disk + fault.diskFaults)
             plans.append(plan)
         }
         return plans
@@ -180,10 +201,11 @@ package struct LabOptions: ParsableArguments {
         plan.name = name
         plan.isHeadlineOnly = headlineOnly
         plan.security = security
-        plan.serverArguments = serverArguments(diskFaults: faults(kind).disk)
+        plan.isSample = sample != nil
+        plan.serverArguments = try serverArguments(diskFaults: faults(kind).disk)
         plan.network = try network(needsPartitions: kind == .chaos)
         if kind == .chaos {
-            plan.serverArguments = serverArguments(
+            plan.serverArguments = try serverArguments(
                 diskFaults: (fault == nil ? ["power-loss"] : faults(kind).disk) + ["disk-control"])
         }
         if let duration {
@@ -216,12 +238,7 @@ package struct LabOptions: ParsableArguments {
         if endpoints != nil, nodes != nil {
             throw LoadGenError.usage("--nodes starts a cluster and --endpoints uses one: give one of them")
         }
-        guard endpoints == nil || plan.serverArguments.isEmpty else {
-            throw LoadGenError.usage(
-                "\(plan.serverArguments[0]) is for servers that LoadGen starts; "
-                    + "those behind --endpoints have their own options"
-            )
-        }
+        try checkServers(plan)
         if endpoints != nil, security != .off {
             throw .usage(
                 "--security is for servers that LoadGen starts; with --endpoints give --ca-file and credentials")
@@ -248,6 +265,31 @@ package struct LabOptions: ParsableArguments {
         if plan.isAboutFaults, endpoints == nil, plan.nodes < 3 {
             throw LoadGenError.usage("\(plan.kind.rawValue) needs at least three nodes")
         }
+    }
+
+    private func checkServers(_ plan: SuitePlan) throws(LoadGenError) {
+        if endpoints != nil, let flag = servers.given ?? plan.serverArguments.first {
+            throw .usage("\(flag) is for servers that LoadGen starts; those behind --endpoints have their own options")
+        }
+        if endpoints == nil, serverProcesses != nil { throw .usage("--server-processes needs --endpoints") }
+        // It would continue a node that a fault has paused.
+        if servers.stoppedShare > 0, plan.isAboutFaults { throw .usage("--slow-down can't be combined with faults") }
+    }
+
+    /// Returns the processes behind `--endpoints`; none if one of them is unknown.
+    package func processes(of target: Target) throws(LoadGenError) -> [Int32] {
+        guard let serverProcesses else {
+            let addresses = target.running?.grpcEndpoints.compactMap { try? SocketAddress(parsing: $0) }
+            return ServerProcess.listening(at: addresses ?? target.etcdEndpoints).filter { $0 != getpid() }
+        }
+        var processes: Set<Int32> = []
+        for word in TypedValue.list(serverProcesses) {
+            guard let pid = Int32(word), pid > 0, ServerProcess.processorSeconds(of: pid) != nil else {
+                throw .usage("--server-processes: \(TypedValue.quoted(word)) is not the id of a running process")
+            }
+            processes.insert(pid)
+        }
+        return processes.sorted()
     }
 
     package static func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {

@@ -18,7 +18,7 @@ package final class Suite {
     }
     /// Saves partial results during the run; nil if no results are written.
     private var partial: PartialRun?
-    private var noise = NoiseLog()
+    private var noise: NoiseLog
     package let progress: LoadCore.Progress
     let target: Target
     var costs: CostMeter
@@ -46,7 +46,8 @@ package final class Suite {
         self.partial = partial
         self.plan = plan
         self.target = target
-        costs = CostMeter(read: target.counters)
+        costs = CostMeter { target.counters(processes: plan.serverProcesses) }
+        noise = NoiseLog(processes: plan.serverProcesses)
         self.report = report
         self.started = started
         startedAt = MonotonicClock.now()
@@ -96,7 +97,7 @@ package final class Suite {
             report.failure = error.description
         }
         closeWatch()
-        report.checks += noise.checks(knowsServers: target.cluster != nil)
+        report.checks += noise.checks(knowsServers: target.cluster != nil || !plan.serverProcesses.isEmpty)
         // Save now, because stopping the servers takes a while.
         partial?.save(report, seconds: MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()))
         removeFootprint()
@@ -129,7 +130,7 @@ package final class Suite {
 
     private func hasMeasured() {
         let name = report.curve?.points.last.map { "\(NumberText.rate($0.offeredPerSecond))/s" }
-        let servers = target.cluster?.nodes.compactMap(\.process?.pid) ?? []
+        let servers = target.cluster?.nodes.compactMap(\.process?.pid) ?? plan.serverProcesses
         noise.mark(name ?? report.scenarios.last?.scenario ?? "", processes: servers)
         partial?.save(report, seconds: MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()))
     }

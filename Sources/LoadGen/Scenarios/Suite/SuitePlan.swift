@@ -49,6 +49,10 @@ package struct SuitePlan: Hashable, Sendable {
     package var progress = ProgressStyle.auto
     /// Extra command-line options for each server.
     package var serverArguments: [String] = []
+    /// The processes behind `--endpoints`; empty if they are unknown.
+    package var serverProcesses: [Int32] = []
+    /// One measurement of a comparison, which spends no time on what the comparison does not use.
+    package var isSample: Bool = false
     /// Applies to the embedded cluster only.
     package var security = SecurityLevel.off
     /// Leaves out the skip list and the broker's rows after ingest.

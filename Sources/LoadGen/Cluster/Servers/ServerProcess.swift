@@ -1,0 +1,107 @@
+// Finds the process behind an address of this machine, and reads its processor time and memory. It only reads /proc
+// and sends no signal. What can't be read is nil, never 0.
+import Foundation
+package import Glibc
+package import LabKit
+package import LoadCore
+
+package enum ServerProcess {
+    /// Programs that pass connections on. Their processor time is not the server's.
+    private static let relays: Set<String> = [
+        "docker-proxy", "rootlesskit", "rootlessport", "slirp4netns", "pasta", "ssh", "sshd", "kubectl", "socat",
+        "haproxy", "nginx", "envoy", "stunnel", "systemd",
+    ]
+    /// The state of a listening socket in /proc/net/tcp.
+    private static let listening: Substring = "0A"
+
+    /// Returns the processes that listen at the addresses, each once; none unless all are found.
+    package static func listening(at addresses: [SocketAddress]) -> [pid_t] {
+        let table = text("/proc/net/tcp") + text("/proc/net/tcp6")
+        var wanted: [Set<String>] = []
+        for address in addresses {
+            guard let host = address.localHost else { return [] }
+            wanted.append(sockets(in: table, host: host, port: address.port))
+        }
+        let owners = owners(of: wanted.reduce([]) { $0.union($1) })
+        var found: [pid_t] = []
+        for sockets in wanted {
+            let processes = sockets.reduce(into: Set<pid_t>()) { $0.formUnion(owners[$1] ?? []) }
+            guard !processes.isEmpty else { return [] }
+            found += processes.sorted().filter { !found.contains($0) }
+        }
+        return found.contains { relays.contains(String(text("/proc/\($0)/comm").dropLast())) } ? [] : found
+    }
+
+    /// Returns the listening sockets that take connections to an address, named as in /proc/PID/fd.
+    /// - Parameter host: an IPv4 address in network byte order.
+    static func sockets(in table: String, host: UInt32, port: UInt16) -> Set<String> {
+        var sockets: Set<String> = []
+        for line in table.split(separator: "\n") {
+            let fields = line.split(separator: " ")
+            guard fields.count > 9, fields[3] == listening else { continue }
+            let local = fields[1].split(separator: ":")
+            guard local.count == 2, UInt16(local[1], radix: 16) == port else { continue }
+            let isIPv4 = local[0].count == 8 || local[0].hasPrefix("0000000000000000FFFF0000")
+            let bound = UInt32(local[0].suffix(8), radix: 16)
+            guard local[0].allSatisfy({ $0 == "0" }) || isIPv4 && (bound == host || bound == 0) else { continue }
+            sockets.insert("socket:[\(fields[9])]")
+        }
+        return sockets
+    }
+
+    private static func owners(of sockets: Set<String>) -> [String: [pid_t]] {
+        guard !sockets.isEmpty else { return [:] }
+        let files = FileManager.default
+        var owners: [String: [pid_t]] = [:]
+        for pid in ((try? files.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap({ pid_t($0) }) {
+            for file in (try? files.contentsOfDirectory(atPath: "/proc/\(pid)/fd")) ?? [] {
+                guard let name = try? files.destinationOfSymbolicLink(atPath: "/proc/\(pid)/fd/\(file)"),
+                    sockets.contains(name)
+                else { continue }
+                owners[name, default: []].append(pid)
+            }
+        }
+        return owners
+    }
+
+    /// The user and system time of all threads. /proc counts in ticks of 10 ms, too coarse for a short window.
+    package static func processorSeconds(of pid: pid_t) -> Double? {
+        var (clock, time): (clockid_t, timespec) = (0, timespec())
+        guard clock_getcpuclockid(pid, &clock) == 0, clock_gettime(clock, &time) == 0 else { return nil }
+        return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
+    }
+
+    package static func memory(of pid: pid_t) -> ServerMemory? {
+        let lines = (text("/proc/\(pid)/status") + text("/proc/\(pid)/smaps_rollup")).split(separator: "\n")
+        func bytes(_ name: String) -> UInt64? {
+            let line = lines.first { $0.hasPrefix(name + ":") }
+            return line.flatMap { ProcessFacts.value(of: name, line: String($0)) }.map { $0 &* 1024 }
+        }
+        guard let resident = bytes("VmRSS") else { return nil }
+        return ServerMemory(
+            residentBytes: resident, peakResidentBytes: bytes("VmHWM"), proportionalBytes: bytes("Pss"),
+            anonymousBytes: bytes("RssAnon"))
+    }
+
+    private static func text(_ path: String) -> String {
+        String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
+    }
+}
+
+extension SocketAddress {
+    /// The IPv4 address in network byte order, if it is one of this machine: only such an address can be bound.
+    fileprivate var localHost: UInt32? {
+        var hints = addrinfo()
+        hints.ai_family = AF_INET
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        // Unsafe: getaddrinfo allocates the list, which is freed below. AF_INET makes its addresses `sockaddr_in`.
+        var found: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, nil, &hints, &found) == 0, let found else { return nil }
+        defer { freeaddrinfo(found) }
+        let probe = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard probe >= 0 else { return nil }
+        defer { close(probe) }
+        guard let place = found.pointee.ai_addr, bind(probe, place, found.pointee.ai_addrlen) == 0 else { return nil }
+        return place.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { $0.pointee.sin_addr.s_addr }
+    }
+}

@@ -1,0 +1,58 @@
+// The options that choose the build and the flags of the servers that LoadGen starts. The server judges its own flags.
+import ArgumentParser
+import Foundation
+package import LabCluster
+package import LoadCore
+import UserInput
+
+package struct ServerOptions: ParsableArguments {
+    @Option(
+        name: .customLong("server-options"), parsing: .unconditionalSingleValue,
+        help: "Further flags of each server, in quotes: '--compression zstd --threads 2'.")
+    var flags: [String] = []
+
+    @Option(help: "Another build of the server (default: the one beside this program).", transform: TypedOption.path)
+    var server: String?
+
+    @Option(help: "To check the lab: percent of the time in which the servers are stopped, 1 to 80.")
+    var slowDown: Int?
+
+    private static let slowDownRange: ClosedRange<Int> = 1...80
+
+    package init() {}
+
+    /// The first of these options that was given.
+    var given: String? {
+        !flags.isEmpty ? "--server-options" : server != nil ? "--server" : slowDown != nil ? "--slow-down" : nil
+    }
+
+    /// Whether the servers are not those that were built with this program.
+    package var isOtherBuild: Bool { server != nil }
+
+    /// The share of the time in which the servers stand still.
+    package var stoppedShare: Double { Double(slowDown ?? 0) / 100 }
+
+    /// Returns the words of `--server-options`, after it has checked all options.
+    package func arguments() throws(LoadGenError) -> [String] {
+        if let slowDown { try LabOptions.check("slow-down", slowDown, Self.slowDownRange) }
+        var words: [String] = []
+        for text in flags { words += try ShellWords.split(text, of: "--server-options") }
+        for word in words where word.hasPrefix("-") {
+            let name = word.drop { $0 == "-" }.prefix { $0 != "=" }
+            if ServerProgram.ownSettings.contains(name.replacing("-", with: ".").description) {
+                throw .usage("LoadGen chooses the servers' --\(name) itself: leave it out")
+            }
+            if ["help", "h", "version"].contains(name) { throw .usage("--\(name) is not a setting of the servers") }
+        }
+        return words
+    }
+
+    package func program() throws(LoadGenError) -> ServerProgram {
+        guard let server else { return ServerProgram(path: try EmbeddedCluster.serverExecutable()) }
+        var isFolder: ObjCBool = false
+        guard FileManager.default.fileExists(atPath: server, isDirectory: &isFolder), !isFolder.boolValue,
+            FileManager.default.isExecutableFile(atPath: server)
+        else { throw .usage("there is no program at \(TypedValue.quoted(server)); --server needs the server's file") }
+        return ServerProgram(path: URL(fileURLWithPath: server).path)
+    }
+}
