@@ -12,13 +12,67 @@ import Testing
         #expect(figures.map(\.value) == [12_140, 0.391] && figures.allSatisfy(\.met))
         #expect(figures.map(\.floor) == [0.000115, 0.00023], "one sync and two; no round trip was measured")
         let text = ConsoleReport.summary(ReportFixture.report())
-        #expect(text.contains(/Writes +12 140 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960 +met +0.115 ms: 1 sync/))
+        #expect(text.contains(/Writes +12 100 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960 +met +0.115 ms: 1 sync/))
         #expect(text.contains(/Ingest +– +not measured/), "\(text)")
         #expect(text.hasSuffix("\nValid: none of 6 204 331 writes read back was lost; all 2 checks passed\n"))
         let json = try JSONReport.encode(ReportFixture.report())
         let fields = try #require(try JSONSerialization.jsonObject(with: Data(json.utf8)) as? [String: Any])
         let stored = try #require(fields["headline"] as? [[String: Any]])
         #expect(stored.map { $0["figure"] as? String } == ["writes", "failover"] && stored[0]["p99_seconds"] != nil)
+    }
+
+    private func row(_ name: String, _ rate: Double) -> ScenarioResult {
+        ScenarioResult(
+            scenario: name, operation: "put", title: name, loop: .inProcess, clients: 1, windowSeconds: 1,
+            counts: OperationCounts(ok: UInt64(rate)), operationsPerSecond: rate, payloadBytesPerSecond: rate * 100)
+    }
+
+    @Test func theSkipListLeadsWithRandomKeysOnTheServersMemtable() throws {
+        var report = ReportFixture.report()
+        report.scenarios += [row("skiplist_put", 9e6), row("skiplist_get", 103e6)]
+        #expect(RunPage.render(report).contains("<b>103 M</b> gets/s</div><p>one thread, in key order"), "an old run")
+        report.scenarios += [
+            row("skiplist_hash_put_random", 812_345), row("skiplist_hash_get_random", 5_512_345),
+            row("skiplist_hash_put", 1_654_321), row("skiplist_hash_get", 7e6),
+        ]
+        let page = RunPage.render(report)
+        #expect(page.contains("<b>812 000</b> puts/s</div><div><b>5.51 M</b> gets/s</div><p>one thread, random keys"))
+        #expect(page.contains(/in key order 1.65 M puts.s, .{0,30}target ≥ 1.70 M: <span class="worse bold">missed/))
+        #expect(page.contains("Sentinel") && !page.contains("103 M") && !page.contains("103 000 000"))
+        let text = ConsoleReport.summary(report)
+        #expect(text.contains(/Skip list +812 000 +puts.s, one thread, random keys/), "\(text)")
+        #expect(text.contains(/7.00 M +gets.s, in key order +≥ 3.90 M +met/), "\(text)")
+        #expect(try JSONReport.encode(report).contains("random_value"))
+    }
+
+    @Test func ingestHasThePacedTailAndWritesHaveTheirStall() {
+        var report = ReportFixture.report()
+        var (closed, paced) = (report.scenarios[0], report.scenarios[1])
+        (closed.scenario, paced.scenario, paced.offeredPerSecond) = ("ingest", "ingest_100k", 100_000)
+        report.scenarios.append(closed)
+        #expect(ConsoleReport.summary(report).contains("records/s, p99 9.90 ms a batch"), "an old run")
+        report.scenarios.append(paced)
+        report.scenarios[0].stallSeconds = 1.2345
+        let text = ConsoleReport.summary(report)
+        #expect(text.contains("records/s, p99 9.90 ms at 100 000/s"), "\(text)")
+        #expect(text.contains("writes/s, p99 9.90 ms, longest stall 1 230 ms, 64 clients"), "\(text)")
+    }
+
+    @Test func figuresHaveThreeDigits() {
+        let values = [0, 0.011549, 0.99996, 4.917, 99.96, 999.6, 23_445, 999_499, 999_500, 103_456_789, .nan, -1]
+        let texts = ["0", "0.0115", "1.00", "4.92", "100", "1 000", "23 400", "999 000", "1.00 M", "103 M", "–", "–"]
+        #expect(values.map(NumberText.threeDigits) == texts)
+        #expect([1, 2].map { NumberText.counted($0, "batch") } == ["1 batch", "2 batches"])
+    }
+
+    @Test func tablesPutPartsBeneathTheirWorkloadAndTheSkipListLast() {
+        var report = ReportFixture.report()
+        let lists = ["skiplist_put", "skiplist_hash_put_random", "skiplist_free"]
+        report.scenarios = lists.map { row($0, 1) }
+        #expect(ScenarioTable.rows(report).map(\.result.scenario) == lists, "alone, all are shown")
+        report.scenarios += ["kv_a", "kv_read", "kv_a_read", "kv_a_update"].map { row($0, 1) }
+        let rows = ScenarioTable.rows(report).map { ($0.isPart ? "- " : "") + $0.result.scenario }
+        #expect(rows == ["kv_a", "- kv_a_read", "- kv_a_update", "kv_read"] + lists.dropFirst())
     }
 
     @Test func aMissedTargetIsShownAndVoidsNothing() {
@@ -53,7 +107,7 @@ import Testing
         report.command = ["LoadGen", "--name", "=cmd()"]
         report.scenarios[0].clients = 1
         let page = RunPage.render(report)
-        let places = try ["<b>12 140</b>", "<strong>Valid", "<table>"].map {
+        let places = try ["<b>12 100</b>", "<strong>Valid", "<table>"].map {
             try #require(page.range(of: $0)).lowerBound
         }
         #expect(places == places.sorted())

@@ -142,12 +142,13 @@ public enum Page {
           height: auto; } figcaption { color: var(--faint); font-size: 13px; margin-top: .3em; }
         .plot { padding: 0; width: 13em; } .plot svg { display: block; width: 13em; height: auto; }
         .better { color: var(--better); } .worse { color: var(--worse); } .same { color: var(--same); }
-        .unclear, .none { color: var(--unclear); }
+        .unclear, .none { color: var(--unclear); } .warning { color: var(--c2); } .bold { font-weight: 700; }
+        .whole { white-space: nowrap; } .part { padding-left: 1.2em; } .aside { font-size: 13px; }
         dl { display: grid; grid-template-columns: max-content minmax(0, 1fr); gap: .15em 1em; font-size: 14px; }
-        dt { color: var(--faint); } dd { margin: 0; }
+        dt { color: var(--faint); } dd { margin: 0; overflow-wrap: anywhere; }
         @media (max-width: 45em) { .more { display: none; } .plot, .plot svg { width: 9em; }
           th, td { padding: .3em .25em; }
-          dl { grid-template-columns: 1fr; } dd { margin-bottom: .4em; } }
+          dl { grid-template-columns: minmax(0, 1fr); } dd { margin-bottom: .4em; } }
 
         """
 }

@@ -13,7 +13,8 @@ public enum IndexPage {
     /// Returns the HTML page for `entries`, which are ordered oldest first.
     public static func render(_ entries: [HistoryEntry]) -> String {
         var text =
-            "<h1>Runs</h1>\n<p>\(entries.count) runs on record, \(entries.count(where: \.isValid)) of them valid. "
+            "<h1>Runs</h1>\n<p>\(NumberText.counted(entries.count, "run")) on record, "
+        text += "\(entries.count(where: \.isValid)) of them valid. "
         text += "Figures show valid runs only, a line for each suite and configuration, a ring where it changed.</p>\n"
         let changes = RunTrend.changes(entries)
         text += self.changes(changes) + trends(entries.filter(\.isValid).suffix(trendMax), changes)

@@ -14,17 +14,24 @@ public enum ConsoleReport {
         var table: TextTable = TextTable(["", "", "", "target", "", "this machine's floor"], rightAligned: [1])
         for (subject, figures) in report.headline {
             if figures.isEmpty { table.add([subject, "–", "not measured"]) }
-            for (index, figure) in figures.enumerated() {
-                let (number, unit): (String, String) = figure.valueText
-                let note: String = subject == "Skip list" || figure.note.isEmpty ? "" : ", " + figure.note
-                table.add([
-                    index == 0 ? subject : "", number, unit + note, figure.targetText, figure.met ? "met" : "missed",
-                    figure.floorText ?? "–",
-                ])
-            }
+            let lines = figures.compactMap(randomLine) + figures.map(line)
+            for (index, line) in lines.enumerated() { table.add([index == 0 ? subject : ""] + line) }
         }
-        let figures: String = report.headline.isEmpty ? "" : "\n" + text(of: table)
+        let figures = report.headline.isEmpty ? "" : "\n" + text(of: table) + HeadlineFigure.originOfTargets + "\n"
         return figures + "\n" + RunVerdict(report).sentence.printable + "\n"
+    }
+
+    private static func randomLine(_ figure: HeadlineFigure) -> [String]? {
+        figure.randomText.map { [$0, "\(figure.valueText.unit), \(figure.note)"] }
+    }
+
+    private static func line(_ figure: HeadlineFigure) -> [String] {
+        let (number, unit) = figure.valueText
+        let note = figure.randomValue == nil ? figure.note : "in key order"
+        return [
+            number, note.isEmpty ? unit : "\(unit), \(note)", figure.targetText, figure.met ? "met" : "missed",
+            figure.floorText ?? "–",
+        ]
     }
 
     /// Returns the whole closing text, followed by the paths in `files`.
@@ -81,7 +88,8 @@ public enum ConsoleReport {
         var text = "host \(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, \(memory) GiB, \(machine.fileSystem), "
         text += "Linux \(machine.kernel) · Swift \(machine.swift) \(machine.build)\n"
         text +=
-            "\(report.nodes) nodes, \(identity.topology) · disk \(identity.backend) · allocator \(identity.allocator)"
+            "\(NumberText.counted(report.nodes, "node")), \(identity.topology) · disk \(identity.backend)"
+        text += " · allocator \(identity.allocator)"
         text += " · \(identity.durability) · peers \(identity.transport) · seed \(report.seed)"
         if let security = identity.security { text += " · security \(security)" }
         if let servers = report.servers { text += " · \(servers.text)" }
@@ -99,8 +107,10 @@ public enum ConsoleReport {
     private static func scenarios(_ report: RunReport) -> String {
         var table = TextTable(ScenarioTable.columns, rightAligned: ScenarioTable.numbers)
         var titles: [String] = []
-        for result in report.scenarios {
-            table.add(ScenarioTable.cells(result))
+        for (result, isPart) in ScenarioTable.rows(report) {
+            var cells = ScenarioTable.cells(result)
+            if isPart { cells[0] = "  " + cells[0] }
+            table.add(cells)
             titles.append("  \(result.scenario): \(result.title)\n")
         }
         return text(of: table) + titles.joined()
@@ -139,7 +149,8 @@ public enum ConsoleReport {
         text += "max \(bound)\(NumberText.milliseconds(gaps.maximum)) ms   "
         text += "under \(NumberText.rate(result.offeredPerSecond)) writes/s\n"
         let counts = result.counts
-        text += "  \(result.elections) elections   refused \(counts.error)   unknown \(counts.unknown)"
+        text +=
+            "  \(result.elections) election\(result.elections == 1 ? "" : "s")   refused \(counts.error)   unknown \(counts.unknown)"
         text += "   retries \(counts.retries)"
         if let longest = result.replacements.maximum {
             let median = NumberText.milliseconds(result.replacements.median)
@@ -167,7 +178,7 @@ public enum ConsoleReport {
     }
 
     private static func chaos(_ result: ChaosResult) -> String {
-        var text = "chaos of seed \(result.seed): \(result.events.count) faults"
+        var text = "chaos of seed \(result.seed): \(NumberText.counted(result.events.count, "fault"))"
         if let slowest = result.events.max(by: { $0.recovery < $1.recovery }) {
             text += ", longest way back \(NumberText.fixed(slowest.recovery, 1)) s after \(slowest.fault)"
         }

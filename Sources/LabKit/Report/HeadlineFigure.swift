@@ -5,12 +5,12 @@
 public struct HeadlineFigure: Encodable, Hashable, Sendable {
     /// What was measured.
     public enum Kind: String, Encodable, CaseIterable, Sendable {
-        /// Puts and gets of one thread on the memtable's skip list, in key order.
+        /// Puts and gets of one thread on the server's memtable. The targets hold for keys in order.
         case skipListPut = "skip_list_put", skipListGet = "skip_list_get"
         /// Acknowledged records, acknowledged writes of keys, and the longest gap after a killed leader.
         case ingest, writes, failover
 
-        /// Strata's goal for three nodes on two cores with fsync: a least rate, or for a failover the most seconds.
+        /// A least rate, or for a failover the most seconds. See ``HeadlineFigure/originOfTargets``.
         public var target: Double {
             switch self {
             case .skipListPut: 1_700_000
@@ -48,9 +48,13 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         case perSecond = "per_second", seconds
     }
 
+    /// Says to readers why the targets are these numbers.
+    static let originOfTargets =
+        "The targets are from the READMEs of Sentinel (skip list and ingest, on an Intel i9) and SisyphusDB."
+
     /// What was measured.
     public let figure: Kind
-    /// The measured number.
+    /// The measured number that the target applies to.
     public let value: Double
     /// The unit of `value` and `target`.
     public let unit: Unit
@@ -60,6 +64,12 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     public private(set) var met: Bool
     /// The 99th percentile of the service time, for ingest that of a batch.
     public private(set) var p99Seconds: Double?
+    /// For the skip list, the rate with random keys. Reports lead with it.
+    private(set) var randomValue: Double?
+    /// For ingest, the 99th percentile of the response time in the open loop `ingest_100k`.
+    private(set) var pacedP99Seconds: Double?
+    /// For writes, the longest time without an answer.
+    private(set) var stallSeconds: Double?
     /// What the machine alone needs for the same work; nil if it was not measured.
     public private(set) var floor: Double?
     /// The unit of `floor`.
@@ -69,7 +79,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     private var floorNote: String = ""
 
     private enum CodingKeys: String, CodingKey {
-        case figure, value, unit, target, met, p99Seconds, floor, floorUnit
+        case figure, value, unit, target, met, p99Seconds, randomValue, pacedP99Seconds, stallSeconds, floor, floorUnit
     }
 
     private init(_ figure: Kind, _ value: Double) {
@@ -84,9 +94,9 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     public static func all(of report: RunReport) -> [HeadlineFigure] {
         Kind.allCases.compactMap { kind in
             switch kind {
-            case .skipListPut: copying(kind, "skiplist_put", copies: 1, report)
-            case .skipListGet: copying(kind, "skiplist_get", copies: 1, report)
-            case .ingest: copying(kind, "ingest", copies: max(1, min(report.nodes, 3)), report)
+            case .skipListPut: skipList(kind, "put", report)
+            case .skipListGet: skipList(kind, "get", report)
+            case .ingest: ingest(report)
             case .writes: writes(report)
             case .failover: failover(report)
             }
@@ -94,22 +104,35 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     }
 
     private static func result(_ scenario: String, _ report: RunReport) -> ScenarioResult? {
-        guard report.isSuite || report.suite == "broker" else { return nil }
+        // No option of a run changes the load of the skip list.
+        guard report.isSuite || report.suite == "broker" || scenario.hasPrefix("skiplist_") else { return nil }
         return report.scenarios.first { $0.scenario == scenario }
     }
 
-    /// A rate whose floor is the time to copy its payload. A get copies nothing and has none.
-    private static func copying(_ kind: Kind, _ scenario: String, copies: Int, _ report: RunReport) -> HeadlineFigure? {
-        guard let result = result(scenario, report) else { return nil }
-        var figure: HeadlineFigure = HeadlineFigure(kind, result.operationsPerSecond)
-        figure.p99Seconds = result.service?.value(at: 0.99)
-        figure.note = figure.p99Seconds.map { "p99 \(NumberText.milliseconds($0)) ms a batch" } ?? ""
-        if kind != .ingest { figure.note = "one thread, in key order" }
-        guard kind != .skipListGet, let memcpy = report.machineFloors?.memcpyBytesPerSecond else { return figure }
-        let floor: Double = memcpy * result.operationsPerSecond / result.payloadBytesPerSecond / Double(copies)
-        guard floor.isFinite else { return figure }
-        (figure.floor, figure.floorUnit) = (floor, .perSecond)
-        figure.floorNote = copies == 1 ? "memcpy alone" : "memcpy to \(copies) replicas"
+    /// The server's memtable has the hash index. The oldest runs measured only the plain list.
+    private static func skipList(_ kind: Kind, _ operation: String, _ report: RunReport) -> HeadlineFigure? {
+        let hashed = "skiplist_hash_" + operation
+        guard let ordered = result(hashed, report) ?? result("skiplist_" + operation, report) else { return nil }
+        var figure = HeadlineFigure(kind, ordered.operationsPerSecond)
+        figure.randomValue = result(ordered.scenario + "_random", report)?.operationsPerSecond
+        figure.note = figure.randomValue == nil ? "one thread, in key order" : "one thread, random keys"
+        // A get copies nothing and has no floor.
+        if kind == .skipListPut { figure.setFloor(copying: ordered, copies: 1, report) }
+        return figure
+    }
+
+    private static func ingest(_ report: RunReport) -> HeadlineFigure? {
+        guard let closed = result("ingest", report) else { return nil }
+        var figure = HeadlineFigure(.ingest, closed.operationsPerSecond)
+        figure.p99Seconds = closed.service?.value(at: 0.99)
+        let paced = result("ingest_100k", report)
+        figure.pacedP99Seconds = paced?.response?.value(at: 0.99)
+        if let p99 = figure.pacedP99Seconds, let rate = paced?.offeredPerSecond {
+            figure.note = "p99 \(milliseconds(p99)) at \(NumberText.threeDigits(rate))/s"
+        } else if let p99 = figure.p99Seconds {
+            figure.note = "p99 \(milliseconds(p99)) a batch"
+        }
+        figure.setFloor(copying: closed, copies: max(1, min(report.nodes, 3)), report)
         return figure
     }
 
@@ -118,8 +141,12 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         guard let result = result("kv_write", report) else { return nil }
         var figure: HeadlineFigure = HeadlineFigure(.writes, result.operationsPerSecond)
         figure.p99Seconds = result.service?.value(at: 0.99)
-        figure.note = "p99 \(NumberText.milliseconds(figure.p99Seconds)) ms, \(result.clientsText)"
-        if let frontEnd = result.frontEnd { figure.note += ", \(frontEnd)" }
+        figure.stallSeconds = result.stallSeconds
+        let parts: [String?] = [
+            figure.p99Seconds.map { "p99 " + milliseconds($0) },
+            figure.stallSeconds.map { "longest stall " + milliseconds($0) }, result.clientsText, result.frontEnd,
+        ]
+        figure.note = parts.compactMap(\.self).joined(separator: ", ")
         figure.setFloor(syncs: 1, roundTrips: report.nodes > 1 ? 2 : 1, report)
         return figure
     }
@@ -138,6 +165,15 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         return figure
     }
 
+    /// The rate at which the payload can be copied.
+    private mutating func setFloor(copying result: ScenarioResult, copies: Int, _ report: RunReport) {
+        guard let memcpy = report.machineFloors?.memcpyBytesPerSecond else { return }
+        let rate = memcpy * result.operationsPerSecond / result.payloadBytesPerSecond / Double(copies)
+        guard rate.isFinite else { return }
+        (floor, floorUnit) = (rate, .perSecond)
+        floorNote = copies == 1 ? "memcpy alone" : "memcpy to \(copies) replicas"
+    }
+
     private mutating func setFloor(syncs: Int, roundTrips: Int, _ report: RunReport) {
         guard let sync = report.floor?.p50Seconds else { return }
         let roundTrip: Double? = report.machineFloors?.loopback?.p50Seconds
@@ -146,22 +182,26 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         if roundTrip != nil { floorNote += " + " + NumberText.counted(roundTrips, "round trip") }
     }
 
-    /// `12 140` and `writes/s`.
+    private static func milliseconds(_ seconds: Double) -> String { NumberText.threeDigits(seconds * 1000) + " ms" }
+
+    /// `12 100` and `writes/s`.
     var valueText: (number: String, unit: String) {
-        (unit == .seconds ? NumberText.milliseconds(value) : NumberText.rate(value), figure.unitText)
+        (NumberText.threeDigits(unit == .seconds ? value * 1000 : value), figure.unitText)
     }
+
+    /// The number to lead with, if that is not the one that the target applies to.
+    var randomText: String? { randomValue.map(NumberText.threeDigits) }
 
     /// `≥ 2 960`, `< 550 ms`.
     var targetText: String {
-        unit == .seconds ? "< \(NumberText.milliseconds(target)) ms" : "≥ \(NumberText.rate(target))"
+        unit == .seconds ? "< " + Self.milliseconds(target) : "≥ " + NumberText.threeDigits(target)
     }
 
-    /// `0.16 ms: 1 sync + 2 round trips`.
+    /// `0.160 ms: 1 sync + 2 round trips`.
     var floorText: String? {
         guard let floor else { return nil }
-        let number: String =
-            floorUnit == .seconds ? NumberText.milliseconds(floor) + " ms" : Scale.label(floor, .count) + "/s"
-        return "\(number): \(floorNote)"
+        return (floorUnit == .seconds ? Self.milliseconds(floor) : NumberText.threeDigits(floor) + "/s")
+            + ": \(floorNote)"
     }
 }
 

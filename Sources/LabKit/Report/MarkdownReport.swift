@@ -12,8 +12,9 @@ public enum MarkdownReport {
         text += list(ConsoleReport.surroundings(report))
         if !report.scenarios.isEmpty {
             text += "## Results\n\n"
-            text += table(ScenarioTable.columns, report.scenarios.map(ScenarioTable.cells), ScenarioTable.numbers)
-            let titles = report.scenarios.map { "\($0.scenario): \($0.title)\n" }.joined()
+            let results = ScenarioTable.rows(report).map(\.result)
+            text += table(ScenarioTable.columns, results.map(ScenarioTable.cells), ScenarioTable.numbers)
+            let titles = results.map { "\($0.scenario): \($0.title)\n" }.joined()
             text += "\n" + list(titles + ConsoleReport.caveats(report))
         }
         let details = ConsoleReport.details(report)

@@ -19,8 +19,20 @@ public enum NumberText {
         return value >= 10 ? grouped(whole) : fixed(value, 1)
     }
 
-    /// A count with its noun: `1 client`, `64 clients`.
-    public static func counted(_ count: Int, _ noun: String) -> String { "\(count) \(noun)\(count == 1 ? "" : "s")" }
+    /// Three significant digits, as many as one run can support: `0.0115`, `4.92`, `23 400`, `1.06 M`.
+    static func threeDigits(_ value: Double) -> String {
+        guard value >= 1e-9, value < 1e15 else { return value == 0 ? "0" : "–" }
+        if value >= 999_500 { return threeDigits(value / 1e6) + " M" }
+        var (scaled, decimals, step) = (value, 0, 1.0)
+        while scaled < 99.95 { (scaled, decimals) = (scaled * 10, decimals + 1) }
+        while value / step >= 999.5 { step *= 10 }
+        return decimals > 0 ? fixed(value, decimals) : grouped(UInt64((value / step).rounded() * step))
+    }
+
+    /// A count with its noun: `1 client`, `64 clients`, `2 batches`.
+    public static func counted(_ count: Int, _ noun: String) -> String {
+        "\(count) \(noun)\(count == 1 ? "" : noun.hasSuffix("ch") ? "es" : "s")"
+    }
 
     /// An estimated duration, no more exact than an estimate is: `25 s`, `3 min`, `1.5 h`.
     public static func roughly(seconds: Double) -> String {

@@ -42,16 +42,29 @@ public enum RunPage {
             var text: String = "<section><h2>\(subject)</h2>"
             guard let first = figures.first else { return text + "<p>not measured</p></section>\n" }
             for figure in figures {
-                let (number, unit): (String, String) = figure.valueText
-                let style: String = !report.valid ? "unclear" : figure.met ? "better" : "worse"
-                text += "<div><b>\(number)</b> \(unit)</div><p>target \(Page.escaped(figure.targetText)): "
-                text += "<span class=\"\(style)\">\(figure.met ? "met" : "missed")</span></p>"
+                let (number, unit) = figure.valueText
+                text += "<div><b>\(figure.randomText ?? number)</b> \(unit)</div>"
             }
             text += "<p>\(Page.escaped(first.note))</p>"
+            for figure in figures {
+                let (number, unit) = figure.valueText
+                let condition = figure.randomValue == nil ? "" : "in key order \(number) \(unit), "
+                // A run that is not valid earns no praise.
+                let style = !figure.met ? "worse" : report.valid ? "better" : "unclear"
+                text += "<p>\(condition)<span class=\"whole\">target \(Page.escaped(figure.targetText)): "
+                text += outcome(figure.met ? "met" : "missed", style, isBad: !figure.met) + "</span></p>"
+            }
             if let floor = first.floorText { text += "<p class=\"floor\">floor \(Page.escaped(floor))</p>" }
             return text + "</section>\n"
         }
-        return cards.isEmpty ? "" : "<div class=\"headline\">\n" + cards.joined() + "</div>\n"
+        guard !cards.isEmpty else { return "" }
+        return "<div class=\"headline\">\n" + cards.joined() + "</div>\n"
+            + "<p class=\"aside\">\(HeadlineFigure.originOfTargets)</p>\n"
+    }
+
+    /// A bad outcome is bold, so that it stands out among the good ones.
+    private static func outcome(_ word: String, _ style: String, isBad: Bool) -> String {
+        "<span class=\"\(style)\(isBad ? " bold" : "")\">\(word)</span>"
     }
 
     static func verdict(_ report: RunReport) -> String {
@@ -99,7 +112,7 @@ public enum RunPage {
             Page.Column("MB/s", isExtra: true), Page.Column("p50"), Page.Column("p99"),
             Page.Column("p99.9", isExtra: true), Page.Column("max ms"), Page.Column("failed", isExtra: true),
         ]
-        let rows = report.scenarios.map { result -> [String] in
+        let rows = ScenarioTable.rows(report).map { result, isPart -> [String] in
             let latency = result.response ?? result.service
             let quantiles = [0.5, 0.99, 0.999, 1].map { NumberText.milliseconds(latency?.value(at: $0)) }
             let loop =
@@ -108,8 +121,9 @@ public enum RunPage {
             let clock = result.clock ?? "–"
             let failed = result.counts.error &+ result.counts.unknown
             let tail = [NumberText.grouped(failed)] + OperationCost.cells(result.cost)
+            let attributes = (isPart ? "class=\"part\" " : "") + "title=\"\(Page.escaped(result.title))\""
             return [
-                "<span title=\"\(Page.escaped(result.title))\">\(Page.escaped(result.scenario))</span>", loop, clock,
+                "<span \(attributes)>\(Page.escaped(result.scenario))</span>", loop, clock,
                 NumberText.rate(result.operationsPerSecond), NumberText.fixed(result.payloadBytesPerSecond / 1e6, 1),
             ] + quantiles + tail
         }
@@ -152,10 +166,11 @@ public enum RunPage {
         return Page.table(
             columns,
             report.checks.map { check in
-                let style = check.passed ? "better" : check.voidsRun ? "worse" : "unclear"
+                let style = check.passed ? "better" : check.isFailure ? "worse" : "warning"
                 return [
                     Page.escaped(check.check.replacing("_", with: " ")),
-                    "<span class=\"\(style)\">\(check.passed ? "passed" : "failed")</span>", Page.escaped(check.detail),
+                    outcome(check.passed ? "passed" : "failed", style, isBad: !check.passed),
+                    Page.escaped(check.detail),
                 ]
             })
     }

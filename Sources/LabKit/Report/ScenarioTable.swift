@@ -1,12 +1,34 @@
 // The columns and cells of the table that closes a run. Every output in plain text shows the same ones.
 
-/// One row for each scenario.
+/// The rows of a run that people read.
 enum ScenarioTable {
     static let columns =
         ["scenario", "loop", "clock", "ops/s", "MB/s", "p50", "p99", "p99.9", "max", "ok", "err", "unknown"]
         + OperationCost.columns
     /// The columns that hold numbers.
     static let numbers = Set(3..<columns.count)
+
+    /// The rows of the skip list that stand for all of them in a suite.
+    private static let leadingSkipListRows = ["skiplist_hash_put_random", "skiplist_hash_get_random", "skiplist_free"]
+    /// A mixed workload has a row for each of these operations that it uses.
+    private static let operations = ["read", "update", "insert", "modify", "scan", "cas"]
+
+    /// The results in the order of a table: each workload followed by its parts, and the skip list last.
+    static func rows(_ report: RunReport) -> [(result: ScenarioResult, isPart: Bool)] {
+        let lists = report.scenarios.filter { $0.scenario.hasPrefix("skiplist_") }
+        let others = report.scenarios.filter { !$0.scenario.hasPrefix("skiplist_") }
+        let leading = lists.filter { leadingSkipListRows.contains($0.scenario) }
+        func partNames(_ result: ScenarioResult) -> [String] { operations.map { "\(result.scenario)_\($0)" } }
+        let parts = Set(others.flatMap(partNames))
+        var rows: [(result: ScenarioResult, isPart: Bool)] = []
+        var waiting = others.filter { parts.contains($0.scenario) }
+        for whole in others where !parts.contains(whole.scenario) {
+            let names = partNames(whole)
+            rows += [(whole, false)] + waiting.filter { names.contains($0.scenario) }.map { ($0, true) }
+            waiting.removeAll { names.contains($0.scenario) }
+        }
+        return rows + (waiting + (others.isEmpty || leading.isEmpty ? lists : leading)).map { ($0, false) }
+    }
 
     static func cells(_ result: ScenarioResult) -> [String] {
         let latency = result.response ?? result.service

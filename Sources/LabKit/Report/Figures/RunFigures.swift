@@ -22,7 +22,7 @@ public enum RunFigures {
         let marks: [(quantile: Double, name: String, style: String)] = [
             (0.5, "p50", "c3"), (0.99, "p99", "c2"), (0.999, "p99.9", "c5"), (1, "max", "c4"),
         ]
-        let rows = report.scenarios.compactMap { result -> RowFigure.Row? in
+        let rows = ScenarioTable.rows(report).compactMap { result, _ -> RowFigure.Row? in
             guard let latency = result.response ?? result.service, latency.count > 0 else { return nil }
             let dots = marks.compactMap { mark in
                 latency.value(at: mark.quantile).map { seconds in
