@@ -1,58 +1,119 @@
-// Measures the memtable's skip list alone: one thread puts and gets entries of 16 + 100 bytes, in key order or at
-// random, with or without the hash index. This is a lower bound for the store's cost.
+// Measures a memtable alone: one thread puts and gets entries of 16 + 100 bytes, and frees the memtable. The server's
+// memtable has the hash index; the plain skip list is measured beside it. This is a lower bound for the store's cost.
 import Base
-import LabKit
-import LoadCore
+package import LabKit
+package import LoadCore
 import Memory
 import Storage
 
-/// One list that is filled and then read.
-struct SkipListScenario {
-    var entries: Int
+/// One kind of list, which is filled again and again, and read at the end.
+package struct SkipListScenario {
+    var allocator: AllocatorKind
+    /// The least time of the puts, and of the gets. One list is always filled and read.
+    var seconds = 0.0
     var isRandom = false
     var hasIndex = false
+    /// About what a server's memtable of 64 MiB holds.
+    var entries = RunEnvironment.isDebugBuild ? 10_000 : 400_000
 
     private static let keyBytes = 16
     private static let valueBytes = 100
 
-    /// The four lists of a suite.
-    /// - Parameter isShort: all but the first get a tenth of the entries.
-    static func all(isShort: Bool) -> [SkipListScenario] {
-        let entries = isShort ? 100_000 : 1_000_000
-        return [
-            Self(entries: 1_000_000), Self(entries: entries, isRandom: true), Self(entries: entries, hasIndex: true),
-            Self(entries: entries, isRandom: true, hasIndex: true),
-        ]
+    /// What was timed so far.
+    private struct Tally {
+        var puts = Timing()
+        var gets = Timing()
+        var frees = LatencyHistogram()
+        /// Of the first list only: the allocator gives later ones the same pages again.
+        var residentBytes: UInt64?
     }
 
-    /// - Returns: one result for put, one for get.
-    func run(seed: UInt64, live: LiveCounters) throws(LoadGenError) -> [ScenarioResult] {
-        let capacity = SkipList.bytesNeeded(keyBytes: Self.keyBytes, valueBytes: Self.valueBytes) * entries + 1 << 20
-        // Reads have an order of their own: in the order of the puts they would walk straight through the arena.
-        let (puts, gets) = (order(seed: seed, stream: 0), order(seed: seed, stream: 1))
-        let value = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.valueBytes, alignment: 8)
-        defer { value.deallocate() }
-        value.initializeMemory(as: UInt8.self, repeating: 0x5A)
-        let bytes = UnsafeRawBufferPointer(value)
+    private struct Timing {
+        var operations = 0
+        var seconds = 0.0
+    }
+
+    /// Measures the rows of the skip list.
+    /// - Parameters:
+    ///   - allocator: the word of `--allocator`.
+    ///   - seconds: the least time of the random puts on the server's memtable, and of its random gets.
+    ///   - isHeadlineOnly: measures only those two, and the time to free the memtable.
+    package static func run(
+        allocator: String, seconds: Double, isHeadlineOnly: Bool, seed: UInt64, live: LiveCounters
+    ) throws(LoadGenError) -> [ScenarioResult] {
+        let kind: AllocatorKind
         do {
-            if hasIndex {
-                let list = try IndexedSkipList(capacity: capacity, source: try PageSource(.arena), seed: 1)
-                let put = try time("put", puts, live) { list.put($0, sequence: $1, value: bytes) }
-                guard list.hasWorkingIndex else { throw LoadGenError.failed("the skip list's hash index gave up") }
-                return [put, try time("get", gets, live) { list.sequence(of: $0) == $1 }]
+            kind = try OptionValue.allocator(allocator)
+        } catch {
+            throw .usage("\(error)")
+        }
+        var lists = [Self(allocator: kind, seconds: seconds, isRandom: true, hasIndex: true)]
+        if !isHeadlineOnly {
+            lists.append(Self(allocator: kind, seconds: seconds / 4, hasIndex: true))
+            lists += [Self(allocator: kind), Self(allocator: kind, isRandom: true)]
+        }
+        var results: [ScenarioResult] = []
+        for list in lists { results += try list.run(seed: seed, live: live) }
+        return results
+    }
+
+    /// About how long ``run(allocator:seconds:isHeadlineOnly:seed:live:)`` takes.
+    package static func expectedSeconds(_ seconds: Double, isHeadlineOnly: Bool) -> Double {
+        isHeadlineOnly ? 2 * seconds + 0.5 : 2.5 * seconds + 1.5
+    }
+
+    /// - Returns: a result for put and one for get; for the server's memtable with random keys also one for freeing.
+    private func run(seed: UInt64, live: LiveCounters) throws(LoadGenError) -> [ScenarioResult] {
+        // Reads have an order of their own: in the order of the puts they would walk straight through the memory.
+        let (puts, gets) = (order(seed: seed, stream: 0), order(seed: seed, stream: 1))
+        var tally = Tally()
+        do {
+            while tally.gets.operations == 0 {
+                let used = try fillOneList(puts: puts, gets: gets, &tally, live)
+                tally.frees.record(MonotonicClock.now() - used)
             }
-            let list = try SkipList(capacity: capacity, source: try PageSource(.arena), seed: 1)
-            let put = try time("put", puts, live) { list.insert(key: $0, sequence: $1, kind: .put, value: bytes) }
-            var hint: SkipListNode = 0
-            let get = try time("get", gets, live) { key, sequence in
-                let node = isRandom ? list.find(key) : list.find(key, hint: &hint)
-                // The sequence proves that it is this entry; reading it touches the node, as a reader would.
-                return node != 0 && list.sequence(of: node) == sequence
-            }
-            return [put, get]
         } catch {
             throw error as? LoadGenError ?? .failed("no memory for the skip list: \(error)")
         }
+        return [result("put", tally.puts), result("get", tally.gets)] + (hasIndex && isRandom ? [freeing(tally)] : [])
+    }
+
+    /// Fills a new list, and reads it if the puts have had their time.
+    /// - Returns: the moment before the list is freed.
+    private func fillOneList(
+        puts: [UInt32], gets: [UInt32], _ tally: inout Tally, _ live: LiveCounters
+    ) throws -> UInt64 {
+        let capacity = SkipList.bytesNeeded(keyBytes: Self.keyBytes, valueBytes: Self.valueBytes) * entries + 1 << 20
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.valueBytes, alignment: 8)
+        defer { buffer.deallocate() }
+        buffer.initializeMemory(as: UInt8.self, repeating: 0x5A)
+        let value = UnsafeRawBufferPointer(buffer)
+        guard hasIndex else {
+            let list = try SkipList(capacity: capacity, source: try PageSource(allocator), seed: 1)
+            try time("put", puts, &tally.puts, live) { list.insert(key: $0, sequence: $1, kind: .put, value: value) }
+            var hint: SkipListNode = 0
+            while isReadingDue(tally) {
+                try time("get", gets, &tally.gets, live) { key, sequence in
+                    let node = isRandom ? list.find(key) : list.find(key, hint: &hint)
+                    // The sequence proves that it is this entry; reading it touches the node, as a reader would.
+                    return node != 0 && list.sequence(of: node) == sequence
+                }
+            }
+            return MonotonicClock.now()
+        }
+        let before = ProcessFacts.residentBytes
+        let list = try IndexedSkipList(capacity: capacity, source: try PageSource(allocator), seed: 1)
+        try time("put", puts, &tally.puts, live) { list.put($0, sequence: $1, value: value) }
+        guard list.hasWorkingIndex else { throw LoadGenError.failed("the skip list's hash index gave up") }
+        if tally.frees.count == 0, let before, let after = ProcessFacts.residentBytes, after > before {
+            tally.residentBytes = after - before
+        }
+        while isReadingDue(tally) { try time("get", gets, &tally.gets, live) { list.sequence(of: $0) == $1 } }
+        return withExtendedLifetime(list) { MonotonicClock.now() }
+    }
+
+    private func isReadingDue(_ tally: Tally) -> Bool {
+        tally.puts.seconds >= seconds && (tally.gets.operations == 0 || tally.gets.seconds < seconds)
     }
 
     /// Returns all entry numbers, in order or shuffled.
@@ -65,8 +126,9 @@ struct SkipListScenario {
     /// Calls `body` with the key and the sequence number of each entry. Every call must succeed.
     @inline(__always)  // a call through a closure would be a large part of a get
     private func time(
-        _ operation: String, _ numbers: [UInt32], _ live: LiveCounters, _ body: (UnsafeRawBufferPointer, UInt64) -> Bool
-    ) throws(LoadGenError) -> ScenarioResult {
+        _ operation: String, _ numbers: [UInt32], _ timing: inout Timing, _ live: LiveCounters,
+        _ body: (UnsafeRawBufferPointer, UInt64) -> Bool
+    ) throws(LoadGenError) {
         try Interruption.check()
         var key = [UInt8](repeating: 0, count: Self.keyBytes)
         var done = 0
@@ -77,20 +139,35 @@ struct SkipListScenario {
                 done += body(UnsafeRawBufferPointer(key), UInt64(number) + 1) ? 1 : 0
             }
         }
-        let seconds = MonotonicClock.seconds(from: start, to: MonotonicClock.now())
+        timing.seconds += MonotonicClock.seconds(from: start, to: MonotonicClock.now())
+        timing.operations += done
         live.add(ok: UInt64(done))
         guard done == entries else { throw .failed("the skip list could \(operation) \(done) of \(entries) entries") }
-        return result(operation, seconds)
     }
 
-    private func result(_ operation: String, _ seconds: Double) -> ScenarioResult {
-        let rate = Double(entries) / seconds
+    private var contents: String { "\(NumberText.grouped(UInt64(entries))) entries of 16 + 100 B" }
+
+    private func result(_ operation: String, _ timing: Timing) -> ScenarioResult {
+        let rate = Double(timing.operations) / timing.seconds
         let how = (isRandom ? "at random" : "in key order") + (hasIndex ? ", with the hash index" : "")
         return ScenarioResult(
             scenario: "skiplist_\(hasIndex ? "hash_" : "")\(operation)\(isRandom ? "_random" : "")",
-            operation: operation,
-            title: "1 thread, \(NumberText.grouped(UInt64(entries))) entries of 16 + 100 B, \(how)",
-            loop: .inProcess, clients: 1, windowSeconds: seconds, counts: OperationCounts(ok: UInt64(entries)),
+            operation: operation, title: "1 thread, \(contents), \(how)", loop: .inProcess, clients: 1,
+            windowSeconds: timing.seconds, counts: OperationCounts(ok: UInt64(timing.operations)),
             operationsPerSecond: rate, payloadBytesPerSecond: rate * Double(Self.keyBytes + Self.valueBytes))
+    }
+
+    private func freeing(_ tally: Tally) -> ScenarioResult {
+        let latency = LatencySummary(tally.frees)
+        let rate = Double(latency.count) / latency.sum
+        let resident = tally.residentBytes.map { ", \(NumberText.fixed(Double($0) / 1_048_576, 1)) MiB resident" }
+        var result = ScenarioResult(
+            scenario: "skiplist_free", operation: "free",
+            title: "freeing a memtable of \(contents), put at random" + (resident ?? ""), loop: .inProcess, clients: 1,
+            windowSeconds: latency.sum, counts: OperationCounts(ok: latency.count), operationsPerSecond: rate,
+            payloadBytesPerSecond: rate * Double(entries * (Self.keyBytes + Self.valueBytes)))
+        result.service = latency
+        result.residentBytes = tally.residentBytes
+        return result
     }
 }

@@ -6,6 +6,7 @@ import Glibc
 import LabCluster
 package import LabKit
 package import LoadCore
+import Memory
 import UserInput
 
 /// Runs a plan against a target and fills a report.
@@ -147,7 +148,6 @@ package final class Suite {
             }
             footprint = try Footprint(in: cluster, tag: codec.tagText) { progress.say($0) }
         }
-        if plan.runsScenarios, !plan.isHeadlineOnly { try skipList() }
         if let cluster = target.cluster {
             try start(cluster)
             if plan.kind == .partitions { return try manyPartitions(cluster) }
@@ -155,6 +155,7 @@ package final class Suite {
         }
         if let workload = plan.kubernetes { return try measure(workload) }
         if plan.runsScenarios {
+            if !plan.isHeadlineOnly { try skipList() }
             try measureBroker()
             try writeKeys()
             try readKeys()
@@ -218,12 +219,15 @@ package final class Suite {
 
     private func skipList() throws(LoadGenError) {
         let live = LiveCounters()
-        let isShort = plan.kind == .quick || RunEnvironment.isDebugBuild
-        progress.begin("skiplist", "in key order and at random, in process", seconds: isShort ? 1 : 4, live: live)
+        let seconds = RunEnvironment.isDebugBuild ? 0.1 : 1
+        progress.begin(
+            "skiplist", "at random and in key order, in process",
+            seconds: SkipListScenario.expectedSeconds(seconds, isHeadlineOnly: false), live: live)
+        // The servers have said which allocator they use, unless they run elsewhere and can't be asked.
+        let allocator = AllocatorKind(rawValue: report.identity.allocator) ?? .arena
         // Added together: the noise of the machine is judged per addition, and one list may take only milliseconds.
-        var results: [ScenarioResult] = []
-        for list in SkipListScenario.all(isShort: isShort) { results += try list.run(seed: plan.seed, live: live) }
-        report.scenarios += results
+        report.scenarios += try SkipListScenario.run(
+            allocator: allocator.rawValue, seconds: seconds, isHeadlineOnly: false, seed: plan.seed, live: live)
     }
 
     func ingestRecords() throws(LoadGenError) {
