@@ -1,4 +1,4 @@
-// Verdicts on simulated machines whose truth is known.
+// The verdict rule on rows whose answer is known. LoadGenTests simulates whole comparisons.
 import Base
 import Foundation
 import SuiteTraits
@@ -6,75 +6,71 @@ import Testing
 
 @testable import LabKit
 
-/// A machine whose blocks drift by a fifth and whose runs scatter by `noise`.
-private struct Machine {
-    var random: SeededRandom
-    let noise: Double
-
-    mutating func normal() -> Double {
-        NormalDistribution.quantile((Double(random.below(1 << 30)) + 0.5) / Double(1 << 30))
-    }
-
-    /// A row whose configuration is `factor` times the baseline.
-    mutating func row(blocks: Int, factor: Double) throws -> PairedComparison {
-        var runs: [[Double]] = [[], [], []]
-        for _ in 0..<blocks {
-            let block = exp(0.2 * normal())
-            for side in runs.indices { runs[side].append(block * exp(noise * normal()) * (side == 2 ? factor : 1)) }
-        }
-        return try #require(PairedComparison(baseline: runs[0], again: runs[1], other: runs[2]))
-    }
+/// A row whose ratios lie in turn `spread` above and below `ratio`.
+private func row(_ ratio: Double, spread: Double, blocks: Int = 8, isPrimary: Bool = true) throws -> PairedComparison {
+    let baseline = (0..<blocks).map { 100.0 * Double($0 + 1) }
+    let other = baseline.enumerated().map { $1 * ratio * exp($0 % 2 == 0 ? spread : -spread) }
+    return try #require(PairedComparison(baseline: baseline, other: other, isLessBetter: false, isPrimary: isPrimary))
 }
 
 @Suite(.shared) struct PairedComparisonTests {
-    /// Forty tables of ten rows of equal things: at most one table in twenty may have a wrong row.
-    @Test func equalThingsAreNotToldApart() throws {
-        var machine = Machine(random: SeededRandom(seed: 4), noise: 0.05)
-        var wrong = 0
-        var held = 0
-        for _ in 0..<40 {
-            let rows = PairedComparison.judge(try (0..<10).map { _ in try machine.row(blocks: 9, factor: 1) })
-            wrong += rows.contains { $0.verdict == .better || $0.verdict == .worse } ? 1 : 0
-            held += rows.count { $0.ratio.low <= 1 && $0.ratio.high >= 1 }
+    @Test func eachVerdictHasItsCase() throws {
+        let rows = try [
+            row(1.5, spread: 0.1), row(0.7, spread: 0.1), row(1, spread: 0.01), row(1.02, spread: 0.001),
+            row(1.05, spread: 0.2),
+        ]
+        #expect(VerdictRule.judge(rows).map(\.verdict) == [.better, .worse, .same, .same, .unclear])
+    }
+
+    @Test func anIntervalExcludesOneExactlyIfTheRowIsSignificant() throws {
+        var random = SeededRandom(seed: 3)
+        for _ in 0..<50 {
+            let rows = try (0..<6).map {
+                try row(.random(in: 0.7...1.4, using: &random), spread: 0.12, isPrimary: $0 < 2)
+            }
+            for judged in VerdictRule.judge(rows) {
+                let isApart = judged.ratio.low > 1 || judged.ratio.high < 1
+                #expect(isApart == (judged.pValue < VerdictRule.significance))
+                #expect(!(isApart && judged.verdict == .unclear))
+            }
         }
-        #expect(wrong <= 2)
-        #expect((370...394).contains(held), "\(held) of 400 intervals of 95 % hold the truth")
     }
 
-    @Test func whatIsDetectableIsFound() throws {
-        var machine = Machine(random: SeededRandom(seed: 5), noise: 0.02)
-        let rows = PairedComparison.judge(
-            try (0..<10).map { try machine.row(blocks: 10, factor: $0 < 5 ? 1.15 : 1 / 1.15) })
-        #expect(rows.prefix(5).allSatisfy { $0.verdict == .better })
-        #expect(rows.suffix(5).allSatisfy { $0.verdict == .worse })
-        #expect(rows.allSatisfy { (PairedComparison.leastEffect..<0.15).contains($0.detectable ?? 0) })
-    }
-
-    @Test func quietEqualThingsAreTheSame() throws {
-        var machine = Machine(random: SeededRandom(seed: 6), noise: 0.005)
-        #expect(PairedComparison.judge([try machine.row(blocks: 8, factor: 1)])[0].verdict == .same)
-    }
-
-    @Test func fewBlocksGiveNoVerdict() throws {
-        var machine = Machine(random: SeededRandom(seed: 7), noise: 0.001)
-        #expect(PairedComparison.judge([try machine.row(blocks: 5, factor: 2)])[0].verdict == .none)
-        let rows = PairedComparison.judge(try (0..<20).map { _ in try machine.row(blocks: 6, factor: 2) })
-        #expect(rows.allSatisfy { $0.verdict == .none && $0.detectable == nil }, "Holm needs more for twenty rows")
-        #expect(PairedComparison(baseline: [1], again: [1], other: [1]) == nil)
+    @Test func aPrimaryRowNeedsLessEvidence() throws {
+        let others = try (0..<3).map { _ in try row(1, spread: 0.3, isPrimary: false) }
+        let primary = try [row(0.87, spread: 0.11), row(1, spread: 0.3, isPrimary: false)]
+        let detail = try [row(0.87, spread: 0.11, isPrimary: false), row(1, spread: 0.3)]
+        #expect(VerdictRule.judge(primary + others)[0].verdict == .worse)
+        #expect(VerdictRule.judge(detail + others)[0].verdict == .unclear)
     }
 
     @Test func lessMemoryIsBetter() throws {
         let row = try #require(
-            PairedComparison(
-                baseline: [100, 101, 99, 100, 100, 102], again: [100, 100, 100, 101, 99, 100],
-                other: [50, 50, 51, 49, 50, 50], isLessBetter: true))
-        #expect(PairedComparison.judge([row])[0].verdict == .better)
-        #expect(abs(row.ratio.value - 2) < 0.05)
+            PairedComparison(baseline: [100, 100, 100], other: [50, 50, 50], isLessBetter: true, isPrimary: true))
+        let judged = VerdictRule.judge([row])[0]
+        #expect(judged.verdict == .better && abs(judged.ratio.value - 2) < 1e-9)
+        #expect(judged.ratio.low < 1.99, "equal ratios don't prove that there is no noise")
     }
 
-    @Test func moreRowsNeedMoreBlocks() {
-        #expect(PairedComparison.blocksNeeded(rows: 1) == 6)
-        #expect(PairedComparison.blocksNeeded(rows: 12) == 9)
-        #expect(PairedComparison.blocksNeeded(rows: 26) == 11)
+    @Test(
+        arguments: [[1, 1], [1, 1, 0], [1, 1, -1], [1, 1, .infinity], [1, 1, .nan], [1, 1, 1, 1]] as [[Double]])
+    func unusableSamplesGiveNoRow(other: [Double]) {
+        let baseline = [Double](repeating: 1, count: min(other.count, 3))
+        #expect(PairedComparison(baseline: baseline, other: other, isLessBetter: false, isPrimary: true) == nil)
+    }
+
+    @Test func aMeasurementStopsOnlyOnStrongEvidence() throws {
+        func progress(_ rows: PairedComparison..., precision: Double? = nil) -> VerdictRule.Progress {
+            VerdictRule(primaryRows: 1, otherRows: 1).progress(of: rows, precision: precision)
+        }
+        #expect(try progress(row(1, spread: 0.01)) == .narrow)
+        #expect(try progress(row(1, spread: 0.01, blocks: 4)) == .undecided)
+        #expect(try progress(row(1, spread: 0.1)) == .undecided)
+        #expect(try progress(row(1, spread: 0.1), precision: 0.2) == .narrow)
+        #expect(try progress(row(5, spread: 0.1)) == .narrow)
+        #expect(try progress(row(5, spread: 0.1), precision: 0.05) == .decided)
+        // Enough for a verdict at the end, but not to stop for.
+        #expect(try progress(row(0.85, spread: 0.1), precision: 0.2) == .undecided)
+        #expect(try progress(row(1, spread: 0.01), row(0.85, spread: 0.1, isPrimary: false)) == .undecided)
     }
 }

@@ -9,8 +9,8 @@ import Testing
 
 /// What scipy says.
 private struct Answers: Decodable {
-    struct Differences: Decodable {
-        var differences: [Double]
+    struct Trimmed: Decodable {
+        var logarithms: [Double]
         var p: Double
     }
     struct Quantile: Decodable {
@@ -26,7 +26,8 @@ private struct Answers: Decodable {
         var low: Double
         var high: Double
     }
-    var wilcoxon: [Differences]
+    var trimmed: [Trimmed]
+    var student: [[Double]]
     var quantiles: [Quantile]
     var ratios: [Ratio]
     var normal: [[Double]]
@@ -59,11 +60,8 @@ private func isClose(_ value: Double, _ expected: Double, within tolerance: Doub
         #expect(Sample([7]).median == 7)
         #expect(Sample([7]).standardDeviation == nil)
         #expect(Sample([1, 2, 3, 4, 5]).medianInterval() == nil)
-        #expect(Sample([1, 2, 3, 4, 5]).hodgesLehmann() == nil)
-        #expect(Sample([]).hodgesLehmann() == nil)
-        #expect(SignedRankTest([0, 0, 0]) == nil)
         #expect(BootstrapRatio([1, 2], by: [1, 2, 3], isPaired: false) == nil)
-        #expect(HolmCorrection.adjust([]).isEmpty)
+        #expect(VerdictRule.judge([]).isEmpty)
     }
 
     @Test func sixValuesHoldTheMedian() throws {
@@ -90,43 +88,31 @@ private func isClose(_ value: Double, _ expected: Double, within tolerance: Doub
         #expect(QuantileRanks(count: 20_000, quantile: 0.9999) == nil)
     }
 
-    @Test func signedRanksAreThoseOfScipy() throws {
-        for answer in try Answers.load().wilcoxon {
-            let test = try #require(SignedRankTest(answer.differences))
-            #expect(
-                isClose(test.pValue, answer.p), "\(answer.differences.count) values: \(test.pValue), not \(answer.p)")
+    @Test func trimmedMeansAreTestedAsByScipy() throws {
+        for answer in try Answers.load().trimmed {
+            let row = try #require(
+                PairedComparison(
+                    baseline: answer.logarithms.map { _ in 1 }, other: answer.logarithms.map(exp), isLessBetter: false,
+                    isPrimary: true))
+            #expect(isClose(row.pValue, answer.p), "\(row.blocks) values: \(row.pValue), not \(answer.p)")
         }
     }
 
-    /// Depression scores before and after a tranquilliser: Hollander and Wolfe, Nonparametric Statistical Methods,
-    /// examples 3.1 to 3.4.
-    @Test func hodgesLehmannOfAPublishedExample() throws {
-        let before = [1.83, 0.50, 1.62, 2.48, 1.68, 1.88, 1.55, 3.06, 1.30]
-        let after = [0.878, 0.647, 0.598, 2.05, 1.06, 1.29, 1.06, 3.14, 1.29]
-        let differences = zip(after, before).map(-)
-        let test = try #require(SignedRankTest(differences))
-        #expect(test.positiveRanks == 5)
-        #expect(isClose(test.pValue, 0.0390625))
-        let shift = try #require(Sample(differences).hodgesLehmann())
-        #expect(isClose(shift.value, -0.46))
-        #expect(isClose(shift.low, -0.786) && isClose(shift.high, -0.010))
-        #expect(isClose(shift.confidence, 0.961, within: 1e-3))
-    }
-
-    /// Beyond fifty values the interval comes from the normal approximation.
-    @Test func hodgesLehmannOfLargeSamples() throws {
-        func values(_ count: Int) -> Sample { Sample((1...count).map(Double.init)) }
-        let exact = try #require(values(50).hodgesLehmann())
-        let normal = try #require(values(51).hodgesLehmann())
-        #expect(exact.value == 25.5 && normal.value == 26)
-        #expect(abs(normal.low - exact.low) <= 1 && abs(normal.high - exact.high) <= 1)
+    @Test func studentsDistributionIsThatOfScipy() throws {
+        for answer in try Answers.load().student {
+            let distribution = StudentDistribution(degrees: Int(answer[0]))
+            #expect(isClose(distribution.point(twoSided: answer[1]), answer[2], within: 1e-7))
+            #expect(isClose(distribution.twoSided(-answer[2]), answer[1]))
+        }
     }
 
     /// The worked example of Wikipedia's article on the Holm–Bonferroni method.
     @Test func holmOfAPublishedExample() {
-        let adjusted = HolmCorrection.adjust([0.01, 0.04, 0.03, 0.005])
-        #expect(zip(adjusted, [0.03, 0.06, 0.06, 0.02]).allSatisfy { isClose($0, $1) })
-        #expect(HolmCorrection.adjust([0.6, 0.7]) == [1, 1])
+        let tests = HolmCorrection.test([0.01, 0.04, 0.03, 0.005].map { ($0, 1) }, significance: 0.05)
+        #expect(zip(tests, [0.03, 0.06, 0.06, 0.02]).allSatisfy { isClose($0.pValue, $1) })
+        #expect(zip(tests, [0.05 / 3, 0.025, 0.025, 0.0125]).allSatisfy { isClose($0.level, $1) })
+        let weighted = HolmCorrection.test([(0.03, 4), (0.03, 1)], significance: 0.05)
+        #expect(isClose(weighted[0].pValue, 0.0375) && isClose(weighted[1].level, 0.05))
     }
 
     /// Both resample at random, so their ends differ by a small part of the interval.

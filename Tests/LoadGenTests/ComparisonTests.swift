@@ -13,27 +13,6 @@ import Testing
 
 private func command(_ line: String...) throws -> CompareCommand { try CompareCommand.parse(line) }
 
-/// Two rows over eight blocks: one side twice as fast as the baseline, one without a difference.
-private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonReport {
-    let environment = RunEnvironment.capture(dataFolder: "/", checkout: nil)
-    var result = ComparisonReport(
-        id: "test", kind: kind, started: "2026-11-21T10:15:02.118Z", environment: environment, blocks: 8, seed: 1,
-        quick: false)
-    let quiet: [Double] = [100, 102, 99, 101, 98, 100, 103, 97]
-    let comparisons = try [2.0, 1.0].map { factor in
-        try #require(
-            PairedComparison(baseline: quiet, again: quiet.reversed(), other: quiet.map { $0 * factor * 1.01 }))
-    }
-    result.rows = zip(["fast <1>", "equal"], PairedComparison.judge(comparisons)).map { name, judged in
-        var row = ComparisonRow(
-            row: name, quantity: .rate, baselineSide: "posix", otherSide: "uring", baseline: 100, other: 200, ratio: 1,
-            verdict: .none, samples: ComparisonRow.Samples(baseline: quiet, again: quiet, side: quiet))
-        row.accept(judged)
-        return row
-    }
-    return result
-}
-
 @Suite(.shared) struct ComparisonTests {
     @Test func whatCannotWorkIsRefused() throws {
         for line in [
@@ -69,21 +48,6 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
         }
     }
 
-    @Test func enoughBlocksForAllRows() throws {
-        #expect(try command("backends").options.blockCount(rows: 3) == 10)
-        #expect(try command("backends").options.blockCount(rows: 26) == 11)
-        #expect(try command("backends", "--quick").options.blockCount(rows: 3) == 7)
-        #expect(try command("backends", "--blocks", "6").options.blockCount(rows: 26) == 6)
-    }
-
-    @Test func everySideRunsOnceABlockAndTheOrderIsReversed() {
-        let orders = ComparisonRun.orders(sides: 4, blocks: 5, seed: 3)
-        #expect(orders.count == 5)
-        #expect(orders.allSatisfy { $0.sorted() == [0, 1, 2, 3] })
-        #expect(orders[1] == orders[0].reversed() && orders[3] == orders[2].reversed())
-        #expect(orders == ComparisonRun.orders(sides: 4, blocks: 5, seed: 3))
-    }
-
     @Test func figuresComeFromWhatWasAskedForOnly() throws {
         let posix = ComparisonSide(name: "posix", executable: "")
         let disk = Measurement(name: "append", work: .disk(["append"]))
@@ -109,44 +73,10 @@ private func twoRows(_ kind: ComparisonKind = .backends) throws -> ComparisonRep
         }
     }
 
-    @Test func theConclusionNamesBothSidesAndAChoice() throws {
-        var result = try twoRows()
-        #expect(
-            result.conclusion == "Against posix, uring is 2.0× faster for “fast <1>”; the same for “equal”. "
-                + "Choose uring: it is ahead, and worse in no row.")
-        #expect(ComparisonText.markdown(result).hasSuffix(result.conclusion + "\n"))
-        #expect(ComparisonPage.render(result).contains("<h1>Compared: uring against posix</h1>"))
-        (result.rows[1].verdict, result.rows[1].ratio) = (.worse, 0.8)
-        #expect(result.conclusion.contains("1.3× slower for “equal”. Choose uring if"))
-        result.rows[0].verdict = .unclear
-        #expect(!result.conclusion.contains("faster") && result.conclusion.contains("Choose posix"))
-        for index in result.rows.indices { result.rows[index].verdict = .none }
-        #expect(result.conclusion.hasSuffix("more --blocks.") && !result.conclusion.contains("×"))
-    }
-
     @Test func theQuickTourOfBackendsIsShort() throws {
         let quick = try command("backends", "--quick")
         let measurements = try quick.measurements()
         #expect(Set(measurements.map(\.name)) == Measurement.tour)
-        let works = measurements.map { $0.work(ComparisonKind.backends.sides(executable: ""), .quick) }
-        let blocks = quick.options.blockCount(rows: works.flatMap(\.rows).count)
-        #expect(try #require(ComparisonRun(works, blocks: blocks, seed: 1, data: "").secondsLeft) < 120)
         #expect(try command("backends", "--quick", "--rows", "server").measurements().count == 2)
-    }
-
-    @Test func theResultIsReadable() throws {
-        let result = try twoRows()
-        #expect(result.rows.map(\.verdict) == [.better, .same])
-        let markdown = ComparisonText.markdown(result)
-        #expect(markdown.contains("Rows: 1 better, 1 the same."))
-        #expect(markdown.contains("| faster |"))
-        let page = ComparisonPage.render(result)
-        #expect(page.contains("fast &lt;1&gt;") && !page.contains("fast <1>"))
-        #expect(!page.contains("http"), "a page loads nothing from elsewhere")
-        #expect(ComparisonText.prometheus(result).contains("loadgen_compare_verdict{"))
-        let fields = try #require(
-            try JSONSerialization.jsonObject(with: Data(result.encoded().utf8)) as? [String: Any])
-        #expect(fields["schema"] as? String == ComparisonReport.schemaName)
-        #expect(ComparisonPage.render(try twoRows(.matrix)).contains("Ratios to posix"))
     }
 }

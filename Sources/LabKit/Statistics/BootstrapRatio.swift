@@ -2,8 +2,7 @@
 import Base
 
 /// The ratio of two means with its bootstrap interval: bias-corrected and accelerated (BCa; Efron, Journal of the
-/// American Statistical Association 82, 1987). With fewer than ten values the interval is too narrow; use
-/// ``Sample/hodgesLehmann(confidence:)`` on the logarithms instead.
+/// American Statistical Association 82, 1987). With fewer than ten values the interval is too narrow.
 public struct BootstrapRatio: Sendable {
     private let numerators: [Double]
     private let denominators: [Double]

@@ -1,21 +1,26 @@
 // Many comparisons at once: of twenty equal pairs, one looks different at 5 % by chance.
 
-/// Holm's step-down correction (Scandinavian Journal of Statistics 6, 1979). It holds however the rows depend on each
-/// other, and rejects all that Bonferroni's does.
-public enum HolmCorrection {
-    /// Adjusts p-values for multiple comparisons.
-    /// - Parameter pValues: the p-values of all comparisons, including those that showed no difference.
-    /// - Returns: adjusted values in the same order. Rejecting below 0.05 keeps the family-wise error rate within 5 %.
-    /// - Precondition: every value lies between 0 and 1.
-    /// - Complexity: O(n log n).
-    public static func adjust(_ pValues: [Double]) -> [Double] {
-        precondition(pValues.allSatisfy { (0...1).contains($0) }, "a p-value lies between 0 and 1")
-        var adjusted = pValues
-        var least = 0.0
-        for (index, place) in pValues.indices.sorted(by: { pValues[$0] < pValues[$1] }).enumerated() {
-            least = max(least, min(1, pValues[place] * Double(pValues.count - index)))
-            adjusted[place] = least
+/// Holm's step-down correction with weights (Scandinavian Journal of Statistics 6, 1979). It holds however the rows
+/// depend on each other, and rejects all that Bonferroni's does.
+enum HolmCorrection {
+    /// Tests all rows, so that the chance of any false rejection stays within `significance`.
+    /// - Parameter rows: all comparisons, including those that showed no difference. Weights are above 0.
+    /// - Returns: in the same order, the adjusted p-value and the level at which the row's own p-value was tested.
+    /// - Complexity: O(n²).
+    static func test(
+        _ rows: [(pValue: Double, weight: Double)], significance: Double
+    ) -> [(pValue: Double, level: Double)] {
+        let order = rows.indices.sorted { rows[$0].pValue / rows[$0].weight < rows[$1].pValue / rows[$1].weight }
+        var tests = [(pValue: Double, level: Double)](repeating: (1, significance), count: rows.count)
+        var adjusted = 0.0
+        // A rejected row leaves its share to the others. After the first row that stands, the shares stay as they are.
+        var sharedBy = 0.0
+        for (step, index) in order.enumerated() {
+            let remaining = order[step...].reduce(0.0) { $0 + rows[$1].weight }
+            if adjusted < significance { sharedBy = remaining }
+            adjusted = max(adjusted, min(1, rows[index].pValue * remaining / rows[index].weight))
+            tests[index] = (adjusted, significance * rows[index].weight / sharedBy)
         }
-        return adjusted
+        return tests
     }
 }

@@ -1,5 +1,5 @@
 // `LoadGen report`: regenerates the pages and files of stored runs, shows two runs side by side, or lists all runs. It
-// measures nothing and changes no result.
+// measures nothing and changes no sample.
 import ArgumentParser
 import CommandOptions
 import Foundation
@@ -27,6 +27,9 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     @Option(help: "Rows of a comparison's figure: whole names or parts of names, separated by semicolons.")
     var rows: String?
 
+    @Flag(help: "Judge the samples of a stored comparison by today's rule, and store the new verdicts.")
+    var judgeAgain = false
+
     @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
@@ -41,8 +44,9 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         guard !runs.isEmpty || !svg else { throw .usage("--svg needs a run: \(ProgramName.loadGen) report RUN --svg") }
         guard rows == nil || svg else { throw .usage("--rows chooses the rows of a figure; add --svg") }
         do {
-            if runs.isEmpty { return say(try all()) }
             if runs.count == 1, let comparison = try comparison(runs[0]) { return say(comparison) }
+            guard !judgeAgain else { throw LoadGenError.usage("--judge-again needs one result of compare or peers") }
+            if runs.isEmpty { return say(try all()) }
             guard rows == nil else { throw LoadGenError.usage("--rows needs one stored result of compare or peers") }
             var paths: [String] = []
             var reports: [RunReport] = []
@@ -98,8 +102,9 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         let files = [place] + folders.flatMap { [$0 + "/result.json", $0 + "/peers.json"] }
         for file in files where file.hasSuffix(".json") {
             guard let text = try? StoredRun.text(of: file),
-                let report = ComparisonReport.decoded(Data(text.utf8))
+                var report = ComparisonReport.decoded(Data(text.utf8))
             else { continue }
+            if judgeAgain { try report.judgeAgain(file: URL(fileURLWithPath: file)) }
             var drawn = report
             if let rows { drawn.rows = try ComparisonFigure.choose(rows, among: report.rows) }
             let url = URL(fileURLWithPath: file)

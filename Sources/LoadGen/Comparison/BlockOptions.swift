@@ -10,10 +10,24 @@ import UserInput
 package struct BlockOptions: ParsableArguments {
     @Option(
         name: [.customLong("blocks"), .customLong("rounds")],
-        help: "How often each side runs (default: 10, or more if so many rows need it for a verdict).")
+        help: "Run each side exactly this often, however long it takes.")
     var blocks: Int?
 
-    @Flag(help: "Short measurements, and as few blocks as a verdict needs.")
+    @Option(
+        help: """
+            Stop after this time, such as 90s or 5m (default: 5m for each measurement and at most 30m; with --quick \
+            80s and at most 280s).
+            """, transform: TypedOption.seconds)
+    var budget: Double?
+
+    @Option(
+        help: """
+            Stop earlier when the main intervals reach at most this far to each side, such as 2% (default: 5%, or a \
+            quarter of the difference).
+            """, transform: BlockOptions.fraction)
+    var precision: Double?
+
+    @Flag(help: "Short measurements and a short budget.")
     package var quick = false
 
     @Option(
@@ -34,20 +48,42 @@ package struct BlockOptions: ParsableArguments {
     @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
-    private static let blocksRange = 2...1000
+    @Flag(help: "Exit with 4 if the comparison is not valid.")
+    var strict = false
+
+    @Flag(help: "Run a debug build as it is; the result is then not valid.")
+    var debugOk = false
+
+    private static let blocksRange = 2...ComparisonLength.blocksMax
+    private static let budgetRange = 1.0...86_400
+    private static let precisionRange = 0.005...0.5
+    /// In seconds. The quick total leaves time to start and to report within five minutes.
+    private static let quickBudget = (each: 80.0, total: 280.0)
+    private static let fullBudget = (each: 300.0, total: 1800.0)
 
     package init() {}
-
-    private static let blocksUsual = 10
 
     /// The seed that was asked for, or another one each time.
     var anySeed: UInt64 { seed ?? UInt64.random(in: 0..<1_000_000_000) }
 
-    /// The number of blocks. Each runs the baseline twice and every other side once.
-    /// - Parameter rows: the number of rows in the whole table.
-    func blockCount(rows: Int) -> Int {
-        let needed = PairedComparison.blocksNeeded(rows: rows)
-        return blocks ?? (quick ? needed : max(needed, Self.blocksUsual))
+    /// Whether an option is given that only makes sense if something is measured.
+    var isAboutMeasuring: Bool {
+        blocks != nil || budget != nil || precision != nil || quick || rows != nil || loadgen != nil
+    }
+
+    func length(measurements: Int) -> ComparisonLength {
+        if let blocks { return .blocks(blocks) }
+        let usual = quick ? Self.quickBudget : Self.fullBudget
+        return .budget(seconds: budget ?? min(usual.each * Double(measurements), usual.total), precision: precision)
+    }
+
+    /// Parses `5%` or `5` as 0.05.
+    private static func fraction(_ text: String) throws -> Double {
+        let word = TypedValue.trimmed(text)
+        guard let percent = Double(TypedValue.trimmed(word.hasSuffix("%") ? String(word.dropLast()) : word)) else {
+            throw InputError("\(TypedValue.quoted(text)) is not a percentage; write 5% or 2.5%")
+        }
+        return percent / 100
     }
 
     /// Returns the measurements that `--rows` selects. Throws if it selects none.
@@ -62,10 +98,17 @@ package struct BlockOptions: ParsableArguments {
         return chosen
     }
 
-    /// Validates `--blocks` and `--loadgen`.
+    /// Validates the length and `--loadgen`.
     package func check() throws(LoadGenError) {
         if let blocks, !Self.blocksRange.contains(blocks) {
             throw .usage("--blocks must be between \(Self.blocksRange.lowerBound) and \(Self.blocksRange.upperBound)")
+        }
+        if blocks != nil, budget != nil || precision != nil {
+            throw .usage("--blocks fixes the length; leave it out, or leave --budget and --precision out")
+        }
+        if let budget, !Self.budgetRange.contains(budget) { throw .usage("--budget must be between 1s and 24h") }
+        if let precision, !Self.precisionRange.contains(precision) {
+            throw .usage("--precision must be between 0.5% and 50%")
         }
         if let loadgen { try Self.check(loadgen: loadgen) }
     }

@@ -63,8 +63,8 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
                     ? "\(kind.rawValue) needs two sides: \(ProgramName.loadGen) compare \(kind.rawValue) BASELINE OTHER"
                     : "\(kind.rawValue) has its own sides; leave out '\(sides.joined(separator: " "))'")
         }
-        if kind == .runs, options.blocks != nil || options.quick || options.rows != nil || options.loadgen != nil {
-            throw .usage("runs were measured before: leave --blocks, --quick, --rows and --loadgen out")
+        if kind == .runs, options.isAboutMeasuring {
+            throw .usage("runs were measured before: leave out the options that say how to measure")
         }
         if kind == .commits, options.loadgen != nil {
             throw .usage("commits are built by themselves: leave --loadgen out")

@@ -1,10 +1,37 @@
-// What a comparison means, in words: which side is faster for what, and which one to choose. It claims a difference
-// only for rows that have that verdict.
+// What a comparison means, in two sentences: what differs, and what to do. It claims a difference only for rows that
+// have that verdict, and never advises a side without naming a row in which that side is or may be worse.
 import LabKit
 
+/// The rows of one side against one baseline.
+private struct SidePair {
+    let side: String
+    let baseline: String
+    let rows: [ComparisonRow]
+
+    /// The rows with this verdict: primary ones first, then by the size of the difference.
+    func rows(_ verdict: Verdict) -> [ComparisonRow] {
+        rows.filter { $0.verdict == verdict }.sorted { $0.leads == $1.leads ? $0.factor > $1.factor : $0.leads }
+    }
+
+    /// The product of the primary ratios.
+    var score: Double { rows.filter(\.leads).reduce(1) { $0 * $1.ratio } }
+
+    /// `hashlog is slower by 22 % in “fill” (and worse in 1 more row) but better by 13 % in “memory”`.
+    func findings(hasIntervals: Bool) -> String {
+        let groups = [rows(.better), rows(.worse)].filter { !$0.isEmpty }.sorted { $0[0].leads && !$1[0].leads }
+        let clauses = groups.map { rows in
+            let (first, verdict) = (rows[0], rows[0].verdict.rawValue)
+            let size = first.difference(first.quantity.isSpeed ? first.word : verdict, hasInterval: hasIntervals)
+            let rest = rows.count > 1 ? " and \(verdict) in \(NumberText.counted(rows.count - 1, "more row"))" : ""
+            return "\(size) in “\(first.row)”\(rest)"
+        }
+        return "\(side) is " + clauses.joined(separator: ", but ")
+    }
+}
+
 extension ComparisonReport {
-    /// Rows that one clause names. The others are counted.
-    private static let namedRowsMax: Int = 3
+    /// The pairs of sides that the conclusion describes. The others are counted.
+    private static let namedPairsMax: Int = 3
 
     private var baselineNames: [String] { Self.distinct(rows.map(\.baselineSide)) }
     private var otherNames: [String] { Self.distinct(rows.map(\.otherSide)) }
@@ -22,83 +49,104 @@ extension ComparisonReport {
         return "\(otherNames.joined(separator: ", ")) against \(baselineNames.joined(separator: ", "))"
     }
 
-    /// One sentence for each side, and one that says what to do.
+    /// One or two sentences. A comparison that is not valid says so first, and gives no advice.
     package var conclusion: String {
         guard !rows.isEmpty else { return "Nothing was measured." }
-        return (otherNames.map(findings) + [advice].compactMap(\.self)).joined(separator: " ")
+        guard isInterleaved else { return "Stored runs can't prove a difference; for that, compare commits." }
+        guard isValid else { return "\(validity ?? "") \(findings)" }
+        return [findings, advice].compactMap(\.self).joined(separator: " ")
     }
 
-    private static func distinct(_ names: [String]) -> [String] {
+    private static func distinct<Name: Equatable>(_ names: [Name]) -> [Name] {
         names.reduce(into: []) { found, name in if !found.contains(name) { found.append(name) } }
     }
 
-    private func findings(of side: String) -> String {
-        // What the generator costs says nothing about a side.
-        let own: [ComparisonRow] = rows.filter { $0.otherSide == side && !$0.row.hasSuffix("generator CPU") }
-        func clause(_ verdict: Verdict, _ words: String = "") -> String? {
-            let found: [ComparisonRow] = own.filter { $0.verdict == verdict }.sorted { $0.factor > $1.factor }
-            guard !found.isEmpty else { return nil }
-            var parts: [String] = found.prefix(Self.namedRowsMax).map { row in
-                (words.isEmpty ? row.difference + " for " : "") + "“\(row.row)”"
-            }
-            if found.count > parts.count {
-                let rest: String = NumberText.counted(found.count - parts.count, "more row")
-                parts.append(words.isEmpty ? "\(verdict == .better ? "better" : "worse") for \(rest)" : rest)
-            }
-            let last: String = parts.removeLast()
-            return words + (parts.isEmpty ? last : parts.joined(separator: ", ") + " and " + last)
+    /// What the generator costs says nothing about a side.
+    private var sideRows: [ComparisonRow] { rows.filter { !$0.row.hasSuffix("generator CPU") } }
+
+    private var pairs: [SidePair] {
+        Self.distinct(sideRows.map { [$0.otherSide, $0.baselineSide] }).map { names in
+            SidePair(
+                side: names[0], baseline: names[1], rows: sideRows.filter { [$0.otherSide, $0.baselineSide] == names })
         }
-        let clauses: [String?] = [
-            clause(.better), clause(.worse), clause(.same, "the same for "),
-            clause(.unclear, "within the noise for "), clause(.none, "without a verdict for "),
-        ]
-        let baselines: [String] = Self.distinct(own.map(\.baselineSide))
-        let against: String = baselines.count == 1 ? baselines[0] : "its peers"
-        return "Against \(against), \(side) is \(clauses.compactMap(\.self).joined(separator: "; "))."
     }
 
-    private func has(_ verdict: Verdict, _ side: String? = nil) -> Bool {
-        rows.contains { $0.verdict == verdict && (side ?? $0.otherSide) == $0.otherSide }
+    private func has(_ verdict: Verdict) -> Bool { sideRows.contains { $0.verdict == verdict } }
+
+    private var findings: String {
+        let differing = pairs.filter { $0.rows.contains(where: \.differs) }
+        guard !differing.isEmpty else { return noDifference }
+        var parts: [String] = []
+        for (index, pair) in differing.prefix(Self.namedPairsMax).enumerated() {
+            let isNewBaseline = index == 0 || differing[index - 1].baseline != pair.baseline
+            let against = isNewBaseline ? "\(index == 0 ? "Against" : "against") \(pair.baseline), " : ""
+            parts.append(against + pair.findings(hasIntervals: differing.count == 1))
+        }
+        if differing.count > parts.count {
+            parts.append("the table has \(NumberText.counted(differing.count - parts.count, "more side"))")
+        }
+        return parts.joined(separator: "; ") + "."
+    }
+
+    private var noDifference: String {
+        guard has(.same) || has(.unclear) else { return "There are too few blocks for a verdict." }
+        let names = baselineNames + otherNames
+        let sides = names.dropLast().joined(separator: ", ") + " and " + (names.last ?? "")
+        let unclear = sideRows.filter { $0.verdict == .unclear }
+        let candidates = unclear.contains(where: \.leads) ? unclear.filter(\.leads) : unclear
+        let ends = candidates.flatMap { row in [row.low, row.high].compactMap(\.self).map { (row: row, ratio: $0) } }
+        guard let widest = ends.max(by: { max($0.ratio, 1 / $0.ratio) < max($1.ratio, 1 / $1.ratio) }) else {
+            return "No difference was found between \(sides)."
+        }
+        return "No difference was found between \(sides), but one of up to \(widest.row.size(of: widest.ratio)) in "
+            + "“\(widest.row.row)” is possible."
     }
 
     private var advice: String? {
-        guard isInterleaved else { return "Stored runs can't prove a difference; for that, compare commits." }
-        let differs: Bool = has(.better) || has(.worse)
-        if !differs, has(.none) { return "Measure again with more --blocks." }
+        guard failures.isEmpty else {
+            return "\(NumberText.counted(failures.count, "measurement")) failed, so there is no advice."
+        }
+        guard has(.better) || has(.worse) || has(.same) || has(.unclear) else {
+            return "Measure at least \(PairedComparison.blocksMin) blocks."
+        }
         switch kind {
         case .peers, .runs: return nil
         case .aa:
-            return differs
-                ? "Equal sides were told apart, so don't trust a comparison on this machine."
-                : "Equal sides were not told apart, so comparisons on this machine are sound."
-        case .security: return has(.worse) ? "Plan for that cost when you secure a cluster." : "Secure the cluster."
+            return rows.contains(where: \.differs)
+                ? "These sides are equal, so repeat this before you trust a comparison on this machine."
+                : "That is right, because these sides are equal."
+        case .security:
+            return has(.worse)
+                ? "Plan for that cost when you secure a cluster." : "Secure the cluster\(doubt(in: sideRows))."
         case .commits:
-            return has(.worse) ? "Find out why \(otherName) is worse before you ship it." : "No regression was found."
-        case .backends, .allocators, .engines, .transports, .matrix: return choice
+            return has(.worse)
+                ? "Find out why \(otherName) is worse before you ship it."
+                : "\(otherName) shows no regression\(doubt(in: sideRows))."
+        default: return choice
         }
     }
 
     private var choice: String {
-        let gaining: [String] = otherNames.filter { has(.better, $0) }
-        let winners: [String] = gaining.filter { !has(.worse, $0) }
-        if !winners.isEmpty { return "Choose \(winners.joined(separator: " or ")): it is ahead, and worse in no row." }
-        if !gaining.isEmpty {
-            return "Choose \(gaining.joined(separator: " or ")) if your load is like the rows that it wins; otherwise "
-                + "choose \(baselineName)."
+        let gaining = pairs.filter { !$0.rows(.better).isEmpty }.sorted { $0.score > $1.score }
+        if let winner = gaining.first(where: { $0.rows(.worse).isEmpty }) {
+            return "Choose \(winner.side)\(doubt(in: winner.rows))."
         }
-        if has(.worse) { return "Choose \(baselineName): no row speaks against it." }
-        guard has(.unclear) else { return "Any side will do." }
-        return "Nothing speaks for a change; to see smaller differences, measure with more --blocks."
+        if let pair = gaining.first, let win = pair.rows(.better).first, let loss = pair.rows(.worse).first {
+            return "Choose \(pair.side) only if “\(win.row)” matters more to you than “\(loss.row)”."
+        }
+        if has(.worse) { return "Choose \(baselineName)\(doubt(in: sideRows, ofBaseline: true))." }
+        return has(.unclear) || has(.none) ? "To see smaller differences, give a larger --budget." : "Any side will do."
     }
-}
 
-extension ComparisonRow {
-    /// The ratio or its inverse, whichever is above 1.
-    fileprivate var factor: Double { ratio >= 1 ? ratio : 1 / ratio }
-
-    /// `2.7× faster`, `1.04× worse`.
-    fileprivate var difference: String {
-        let direction: String = quantity.isSpeed ? word : verdict == .better ? "better" : "worse"
-        return "\(NumberText.fixed(factor, factor < 1.2 ? 2 : 1))× \(direction)"
+    /// `, but it may be worse by up to 12 % in “writes”`; empty if the rows exclude a loss of interest.
+    private func doubt(in rows: [ComparisonRow], ofBaseline: Bool = false) -> String {
+        // The worst ratio that the interval allows for the advised side; 0 without an interval.
+        func worst(_ row: ComparisonRow) -> Double { (ofBaseline ? row.high.map { 1 / $0 } : row.low) ?? 0 }
+        let open = rows.filter { [.unclear, .none].contains($0.verdict) && worst($0) < 1 / (1 + VerdictRule.sameMax) }
+        guard let first = open.min(by: { $0.leads == $1.leads ? worst($0) < worst($1) : $0.leads }) else { return "" }
+        let size = worst(first) > 0 ? " by up to \(first.size(of: worst(first)))" : ""
+        let others = Set(open.map(\.row)).count - 1
+        let rest = others > 0 ? ", and also in \(NumberText.counted(others, "more row"))" : ""
+        return ", but it may be worse\(size) in “\(first.row)”\(rest)"
     }
 }

@@ -1,12 +1,12 @@
-// The forest plot of a comparison: each row's ratio on one logarithmic axis, as part of a page and as a figure of its
-// own.
+// The drawings of a comparison: each row's samples, and a forest plot of the ratios on one logarithmic axis, as part
+// of a page and as a figure of its own.
 import Foundation
 package import LabKit
 package import LoadCore
 
 /// The logarithmic axis that all rows of a forest plot share.
 struct RatioAxis {
-    static let width = 180.0
+    static let width = 220.0
     static let height = 24.0
     /// Sets of round tick values, ordered by increasing range.
     private static let ladders = [
@@ -18,8 +18,10 @@ struct RatioAxis {
     private let ticks: [Double]
 
     init(_ rows: [ComparisonRow]) {
-        let ends = rows.flatMap { [$0.ratio, $0.low ?? 1, $0.high ?? 1] }.map { abs(log($0)) }.filter(\.isFinite)
-        let reach = max(ends.max() ?? 0, 0.052) * 1.1
+        func farthest(_ ratios: [Double]) -> Double { ratios.map { abs(log($0)) }.filter(\.isFinite).max() ?? 0 }
+        // A very wide interval runs off the axis, so that the others stay readable.
+        let ends = min(farthest(rows.flatMap { [$0.low ?? 1, $0.high ?? 1] }), farthest(rows.map(\.ratio)) + log(1.6))
+        let reach = max(ends, farthest(rows.map(\.ratio)), 0.052) * 1.1
         scale = Scale(.logarithmic, exp(-reach)...exp(reach), from: 6, to: Self.width - 6)
         ticks = Self.ladders.last { abs(log($0[0])) <= reach } ?? [1]
     }
@@ -47,19 +49,46 @@ struct RatioAxis {
         return drawing
     }
 
-    /// Grey band: noise. Bar: interval. Dot: ratio.
+    /// Bar: interval. Dot: ratio.
     func draw(_ row: ComparisonRow, on drawing: inout Drawing, at origin: (x: Double, y: Double)) {
         func place(_ ratio: Double) -> Double { origin.x + scale.place(ratio) }
         let (top, middle, bottom) = (origin.y, origin.y + Self.height / 2, origin.y + Self.height)
-        if let noise = row.noise {
-            drawing.rectangle("band", (place(1 / (1 + noise)), top + 3), (place(1 + noise), bottom - 3))
-        }
         for tick in ticks { drawing.line(tick == 1 ? "axis" : "rule", (place(tick), top), (place(tick), bottom)) }
         let style = row.verdict.rawValue
         if let low = row.low, let high = row.high {
             drawing.line(style + " thick", (place(low), middle), (place(high), middle))
         }
         drawing.dot(style, (place(row.ratio), middle), radius: 3.5)
+    }
+}
+
+/// The runs of one row as dots: the baseline's above, the other side's below, each with a tick at its median.
+enum SamplePlot {
+    private static let laneHeight = 19.0
+
+    static func drawing(_ row: ComparisonRow) -> Drawing {
+        let lanes = [
+            (style: "c1", values: row.samples.baseline + row.samples.again, median: row.baseline),
+            (style: "c2", values: row.samples.side, median: row.other),
+        ]
+        let all = lanes.flatMap { $0.values + [$0.median] }
+        let (least, most) = (all.min() ?? 1, all.max() ?? 1)
+        // At least ± 10 %, so that a small difference looks small.
+        let margin = max(0, (0.1 * (most + least) - (most - least)) / 2)
+        let scale = Scale(.linear, (least - margin)...(most + margin), from: 6, to: RatioAxis.width - 6)
+        var drawing = Drawing(
+            width: RatioAxis.width, height: 2 * laneHeight,
+            label: "runs from \(ComparisonText.figure(least)) to \(ComparisonText.figure(most, of: row))")
+        for (number, lane) in lanes.enumerated() {
+            let y = (Double(number) + 0.5) * laneHeight
+            drawing.line("rule", (0, y), (RatioAxis.width, y))
+            for value in lane.values {
+                drawing.dot(
+                    lane.style + " sample", (scale.place(value), y), title: ComparisonText.figure(value, of: row))
+            }
+            drawing.line(lane.style, (scale.place(lane.median), y - 8), (scale.place(lane.median), y + 8))
+        }
+        return drawing
     }
 }
 

@@ -1,46 +1,120 @@
-// A comparison as one HTML file that loads nothing from elsewhere: a forest plot in a table, light and dark, readable
-// on paper and on a phone.
+// A comparison as one HTML file that loads nothing from elsewhere: the conclusion, then each row's samples and its
+// interval. It is light or dark, and readable on paper and on a phone.
 import Foundation
 import LabKit
 
 package enum ComparisonPage {
+    private static let style = """
+        <style>
+        .pair { display: grid; grid-template-columns: minmax(0, 1.3fr) minmax(0, 1fr) 15em 15em; gap: .2em 1.2em;
+          align-items: center; border-bottom: 1px solid var(--rule); padding: .35em 0; break-inside: avoid; }
+        .pair svg { display: block; width: 100%; height: auto; } .pair b { display: block; font-weight: 600; }
+        .pair.detail > :first-child { padding-left: 1em; } .pair.detail b { font-weight: 400; }
+        .pair.heads { color: var(--faint); font-size: 13px; border-color: var(--faint); align-items: end; }
+        .pair .unclear, .pair .none { color: var(--faint); } .pair .reason { grid-column: 2 / -1; color: var(--faint); }
+        .medians { font-size: 13px; font-variant-numeric: tabular-nums; }
+        .medians div { display: flex; gap: .4em; } .medians span:last-child { margin-left: auto; white-space: nowrap; }
+        .medians span { min-width: 0; } svg .sample { fill-opacity: .55; stroke: none; } details { margin: .6em 0; }
+        @media (max-width: 50em) { .pair { grid-template-columns: 1fr 1fr; }
+          .pair > :nth-child(-n+2), .pair .reason { grid-column: 1 / -1; }
+          .pair.heads > :nth-child(-n+2) { display: none; } .pair.detail > :first-child { padding-left: 0; } }
+        </style>
+
+        """
+
     package static func render(_ result: ComparisonReport) -> String {
         let title = result.rows.isEmpty ? "Compared: \(result.kind.rawValue)" : "Compared: \(result.sidesText)"
-        var text = "<h1>\(Page.escaped(title))</h1>\n"
-        text += "<div class=\"verdict conclusion\">\(Page.escaped(result.conclusion))</div>\n"
-        text += "<p>\(Page.escaped(result.summary)) \(Page.escaped(ComparisonText.surroundings(result)))</p>\n"
-        if result.state == .aborted { text += "<p>Interrupted: these are the blocks that were complete.</p>\n" }
-        text += result.notes.map { "<p>\(Page.escaped($0))</p>\n" }.joined()
-        if !result.rows.isEmpty { text += forest(result) }
+        var text = style + "<h1>\(Page.escaped(title))</h1>\n"
+        text += "<div class=\"verdict \(result.isValid ? "conclusion" : "bad")\">"
+        text += "\(Page.escaped(result.conclusion))</div>\n"
+        text += paragraphs(ComparisonText.remarks(result)) + samples(result)
         if result.kind == .matrix { text += matrix(result.rows) }
-        text += result.failures.map { "<p>Not measured: \(Page.escaped($0))</p>\n" }.joined()
-        if result.isInterleaved { text += "<p>\(Page.escaped(ComparisonText.explanation))</p>\n" }
+        text += paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
+        text += "<h2>What was run</h2>\n" + paragraphs([ComparisonText.surroundings(result)])
+        if let command = ComparisonText.command(result) { text += "<p><code>\(Page.escaped(command))</code></p>\n" }
+        text += settings(result.sides ?? [])
+        if !result.rows.isEmpty { text += folded("All figures", figures(result)) }
+        if let checks = result.checks, !checks.isEmpty {
+            text += folded("Checks", table(checks), isOpen: !result.isValid)
+        }
+        if result.isInterleaved { text += folded("Method", paragraphs(ComparisonText.method(result))) }
         return Page.html(title: title, body: text)
     }
 
-    private static func forest(_ result: ComparisonReport) -> String {
-        let rows: [ComparisonRow] = result.rows
-        let axis = RatioAxis(rows)
-        // With one pair, the head of a column names the baseline.
-        let against: [Page.Column] = result.isOnePair ? [] : [Page.Column("against", isText: true)]
-        let columns: [Page.Column] = [
-            Page.Column(result.baselineName, isExtra: true), Page.Column(result.otherName, isExtra: true),
-            Page.Column(axis: axis.head), Page.Column("ratio"), Page.Column("interval", isExtra: true),
-            Page.Column("noise ±", isExtra: true), Page.Column("p", isExtra: true),
-            Page.Column("verdict", isText: true),
-        ]
+    private static func paragraphs(_ texts: [String]) -> String {
+        texts.map { "<p>\(Page.escaped($0))</p>\n" }.joined()
+    }
+
+    private static func folded(_ title: String, _ html: String, isOpen: Bool = false) -> String {
+        "<details\(isOpen ? " open" : "")><summary>\(title)</summary>\n\(html)</details>\n"
+    }
+
+    private static func samples(_ result: ComparisonReport) -> String {
+        let axis = RatioAxis(result.rows)
+        let head = """
+            <div class="pair heads"><div>row</div><div>medians</div><div>each run; right is more</div>\
+            <div>ratio; right is better\(axis.head.inline)</div></div>
+
+            """
+        let lines = result.lines.map { line in
+            switch line {
+            case .untouched(let row):
+                return "<div class=\"pair\"><div><b>\(Page.escaped(row.row))</b></div>"
+                    + "<div class=\"reason\">\(Page.escaped(row.reason))</div></div>\n"
+            case .measured(let row):
+                let medians = [(1, row.baselineSide, row.baseline), (2, row.otherSide, row.other)].map {
+                    colour, side, value in
+                    "<div><span style=\"color: var(--c\(colour))\">●</span><span>\(Page.escaped(side))</span>"
+                        + "<span>\(ComparisonText.figure(value, of: row))</span></div>"
+                }
+                let finding = (result.isOnePair ? "" : "\(row.otherSide): ") + row.findingText
+                return "<div class=\"pair\(row.leads ? "" : " detail")\"><div><b>\(Page.escaped(row.row))</b>"
+                    + "<span class=\"\(row.verdict.rawValue)\">\(Page.escaped(finding))</span></div>"
+                    + "<div class=\"medians\">\(medians.joined())</div>"
+                    + "<div>\(SamplePlot.drawing(row).inline)</div><div>\(axis.plot(row).inline)</div></div>\n"
+            }
+        }
+        return lines.isEmpty ? "" : head + lines.joined()
+    }
+
+    /// The settings in which the sides differ, and folded away those that they share.
+    private static func settings(_ sides: [ComparisonReport.Side]) -> String {
+        let names = Set(sides.flatMap(\.settings.keys)).sorted()
+        let shared = names.filter { name in Set(sides.map { $0.settings[name] }).count == 1 }
+        func table(_ names: [String], _ sides: [ComparisonReport.Side], heads: [String]) -> String {
+            Page.table(
+                (["setting"] + heads).map { Page.Column($0, isText: true) },
+                names.map { name in ([name] + sides.map { $0.settings[name] ?? "–" }).map(Page.escaped) })
+        }
+        let differing = names.filter { !shared.contains($0) }
+        var text = differing.isEmpty ? "" : table(differing, sides, heads: sides.map(\.name))
+        if !shared.isEmpty { text += folded("Settings of all sides", table(shared, [sides[0]], heads: ["value"])) }
+        return text
+    }
+
+    private static func table(_ checks: [Check]) -> String {
+        Page.table(
+            ["check", "result", "found"].map { Page.Column($0, isText: true) },
+            checks.map { check in
+                let isVoiding = check.voidsRun || check.isAboutData
+                let word = check.passed ? "passed" : isVoiding ? "<span class=\"worse\">failed</span>" : "warning"
+                return [Page.escaped(check.check), word, Page.escaped(check.detail)]
+            })
+    }
+
+    private static func figures(_ result: ComparisonReport) -> String {
+        let names = ["row", "measured", "against"].map { Page.Column($0, isText: true) }
+        let heads = [result.baselineName, result.otherName, "ratio", "interval", "blocks", "noise of a run", "p"]
         return Page.table(
-            [Page.Column("row", isText: true), Page.Column("measured", isText: true)] + against + columns,
-            rows.map { (row: ComparisonRow) -> [String] in
-                let unit = row.quantity.rawValue
-                let baseline: [String] = against.isEmpty ? [] : [Page.escaped(row.baselineSide)]
-                let figures: [String] = [
-                    "\(ComparisonText.figure(row.baseline)) \(unit)", "\(ComparisonText.figure(row.other)) \(unit)",
-                    axis.plot(row).inline, NumberText.fixed(row.ratio, 2), ComparisonText.interval(row),
-                    row.noise.map(ComparisonText.percent) ?? "–", Page.escaped(ComparisonText.probability(row)),
-                    "<span class=\"\(row.verdict.rawValue)\">\(Page.escaped(ComparisonText.verdict(row)))</span>",
+            names + heads.map { Page.Column($0) },
+            result.rows.map { row in
+                let cells: [String] = [
+                    row.row, row.otherSide, row.baselineSide, ComparisonText.figure(row.baseline, of: row),
+                    ComparisonText.figure(row.other, of: row), NumberText.fixed(row.ratio, 2),
+                    ComparisonText.interval(row), String(row.samples.side.count),
+                    row.noise.map(ComparisonText.percent) ?? "–", ComparisonText.probability(row),
                 ]
-                return [Page.escaped(row.row), Page.escaped(row.otherSide)] + baseline + figures
+                return cells.map(Page.escaped)
             })
     }
 
@@ -52,9 +126,8 @@ package enum ComparisonPage {
             [Page.escaped(name)]
                 + grid.sides.map { side in
                     guard let row = grid[name, side] else { return "–" }
-                    let isToldApart = row.verdict == .better || row.verdict == .worse
                     // Full colour at twice or half the baseline.
-                    let share = min(abs(log2(row.ratio)), 1) * (isToldApart ? 100 : 25)
+                    let share = min(abs(log2(row.ratio)), 1) * (row.differs ? 100 : 25)
                     let colour = "var(--\(row.ratio >= 1 ? "better" : "worse")) \(NumberText.fixed(share, 0))%"
                     return "<span style=\"background: color-mix(in srgb, \(colour), transparent); padding: .2em .4em\">"
                         + "\(NumberText.fixed(row.ratio, 2)) \(Page.escaped(row.word))</span>"

@@ -4,60 +4,28 @@ package import Foundation
 package import LabKit
 package import LoadCore
 
-package struct ComparisonRow: Codable, Hashable, Sendable {
-    /// In the order of the blocks, in the row's quantity; `again` is the baseline's second run in the same blocks.
-    struct Samples: Codable, Hashable, Sendable {
-        var baseline: [Double] = []
-        var again: [Double] = []
-        var side: [Double] = []
-    }
-
-    var row: String
-    var quantity: Quantity
-    var baselineSide: String
-    var otherSide: String
-    /// Medians.
-    var baseline: Double
-    var other: Double
-    /// Above 1: better than the baseline, whether more or less of the quantity is better.
-    var ratio: Double
-    var low: Double?
-    var high: Double?
-    /// The largest relative difference within the confidence interval of the two baseline runs, as a fraction.
-    var noise: Double?
-    /// The smallest relative difference that these blocks would detect in about three of four cases, as a fraction.
-    var detectable: Double?
-    /// Corrected for all rows (Holm).
-    var pValue: Double?
-    package var verdict: Verdict
-    var samples: Samples
-    /// The sides whose rate was limited by the load generator; nil if there is none.
-    var generatorLimited: [String]?
-
-    package mutating func accept(_ judged: PairedComparison) {
-        ratio = judged.ratio.value
-        low = judged.ratio.low
-        high = judged.ratio.high
-        noise = judged.noise
-        detectable = judged.detectable
-        pValue = judged.adjustedPValue
-        verdict = judged.verdict
-    }
-
-    /// The verdict in the words of the quantity.
-    package var word: String {
-        switch verdict {
-        case .better: quantity.isSpeed ? "faster" : "less"
-        case .worse: quantity.isSpeed ? "slower" : "more"
-        case .same: "same"
-        case .unclear: "~"
-        case .none: "–"
-        }
-    }
-}
-
 package struct ComparisonReport: Codable, Sendable {
     static let schemaName = "strata.compare/2"
+    static let ruleName = "trimmed-t/1"
+
+    struct Side: Codable, Hashable, Sendable {
+        var name: String
+        /// What the side ran with.
+        var settings: [String: String]
+    }
+
+    /// A row that was not measured, because the sides can't differ in it.
+    struct UntouchedRow: Codable, Hashable, Sendable {
+        var row: String
+        var reason: String
+        /// The number of measured rows before it.
+        var place: Int
+    }
+
+    enum Line {
+        case measured(ComparisonRow)
+        case untouched(UntouchedRow)
+    }
 
     var schema = ComparisonReport.schemaName
     var id: String
@@ -68,10 +36,11 @@ package struct ComparisonReport: Codable, Sendable {
     package var environment: RunEnvironment
     /// False for stored runs, where changes in the machine's state also show up as differences.
     var isInterleaved = true
-    /// The requested number of blocks. A row may have fewer samples.
+    /// The most complete blocks of any measurement. A row may have fewer samples.
     var blocks: Int
     package var seed: UInt64
     package var quick: Bool
+    /// The least confidence of an interval.
     var confidence = 0.95
     var leastEffect = PairedComparison.leastEffect
     /// The greatest part of a block's processor time that the hypervisor gave to others.
@@ -80,20 +49,65 @@ package struct ComparisonReport: Codable, Sendable {
     var failures: [String] = []
     package var rows: [ComparisonRow] = []
 
-    /// One sentence for all rows.
-    package var summary: String {
-        func count(_ verdict: Verdict, _ word: String) -> String? {
-            let count = rows.count { $0.verdict == verdict }
-            return count > 0 ? "\(count) \(word)" : nil
+    // Results of earlier versions lack the fields below.
+    /// The rule that gave the verdicts.
+    var rule: String?
+    /// LoadGen's arguments.
+    var command: [String]?
+    /// Nil if the number of blocks was given.
+    var budgetSeconds: Double?
+    var sides: [Side]?
+    var untouched: [UntouchedRow]?
+    var checks: [Check]?
+
+    /// Gives the rows their intervals and verdicts, from their samples alone.
+    mutating func judge() {
+        let found = rows.enumerated().compactMap { index, row in row.comparison.map { (index: index, pair: $0) } }
+        for index in rows.indices { (rows[index].low, rows[index].high, rows[index].verdict) = (nil, nil, .none) }
+        for (row, judged) in zip(found, VerdictRule.judge(found.map(\.pair))) {
+            rows[row.index].accept(judged, noise: row.pair.noise)
         }
-        let counts = [
-            count(.better, "better"), count(.worse, "worse"), count(.same, "the same"), count(.unclear, "undecided"),
-            count(.none, "without a verdict"),
-        ].compactMap(\.self).joined(separator: ", ")
-        if rows.isEmpty { return "Nothing was measured." }
-        let isDifferent = rows.contains { $0.verdict == .better || $0.verdict == .worse }
-        let isJudged = !rows.contains { $0.verdict == .none }
-        return (isDifferent || !isJudged ? "" : "No difference beyond the noise. ") + "Rows: \(counts)."
+        (rule, confidence, leastEffect) = (Self.ruleName, 1 - VerdictRule.significance, PairedComparison.leastEffect)
+    }
+
+    /// Judges the samples of a stored result by today's rule, and replaces `file` and the other forms beside it.
+    package mutating func judgeAgain(file: URL) throws(LoadGenError) {
+        guard isInterleaved else { throw .usage("stored runs get no verdict; leave --judge-again out") }
+        notes.removeAll { $0.hasPrefix("No difference can be proven with") }
+        judge()
+        let folder = file.deletingLastPathComponent().path
+        var forms = try files()
+        forms[0].name = file.lastPathComponent
+        try ResultFolder.write(
+            forms.filter { FileManager.default.fileExists(atPath: folder + "/" + $0.name) }, to: folder)
+    }
+
+    /// The measured and the untouched rows, in their order.
+    var lines: [Line] {
+        (0...rows.count).flatMap { place -> [Line] in
+            let before = (untouched ?? []).filter { min(max($0.place, 0), rows.count) == place }.map(Line.untouched)
+            return place < rows.count ? before + [.measured(rows[place])] : before
+        }
+    }
+
+    var failedChecks: [Check] { (checks ?? []).filter { !$0.passed } }
+    private var voidingChecks: [Check] {
+        failedChecks.filter(\.isAboutData) + failedChecks.filter { $0.voidsRun && !$0.isAboutData }
+    }
+
+    /// Whether the figures may be quoted.
+    var isValid: Bool { voidingChecks.isEmpty }
+
+    /// One sentence on the checks; nil if there are none.
+    var validity: String? {
+        guard let checks, !checks.isEmpty else { return nil }
+        if let first = voidingChecks.first {
+            let more = voidingChecks.count > 1 ? ", and \(voidingChecks.count - 1) more" : ""
+            return "Not valid, so don't act on it: \(first.detail) (check \(first.check)\(more))."
+        }
+        let names = failedChecks.map(\.check)
+        guard !names.isEmpty else { return "Valid: every check passed." }
+        return "Valid, with \(NumberText.counted(names.count, "warning")) (\(names.joined(separator: ", ")))."
     }
 
     /// Decodes the output of `encoded()`; nil for any other data.
@@ -104,36 +118,45 @@ package struct ComparisonReport: Codable, Sendable {
         return report?.schema == schemaName ? report : nil
     }
 
-    /// The report plus `conclusion`, which is derived from its rows.
+    /// The report plus the fields that are derived from it.
     private struct Envelope: Encodable {
         var report: ComparisonReport
 
         private enum Key: String, CodingKey {
-            case conclusion
+            case conclusion, valid
         }
 
         func encode(to encoder: any Encoder) throws {
             try report.encode(to: encoder)
             var fields: KeyedEncodingContainer<Key> = encoder.container(keyedBy: Key.self)
             try fields.encode(report.conclusion, forKey: .conclusion)
+            if report.checks != nil { try fields.encode(report.isValid, forKey: .valid) }
         }
     }
 
-    func encoded() throws(LoadGenError) -> String { try ResultFolder.json(Envelope(report: self)) }
+    func encoded() throws(LoadGenError) -> String {
+        var report = self
+        for index in rows.indices { report.rows[index].finding = rows[index].findingText }
+        return try ResultFolder.json(Envelope(report: report))
+    }
 
     /// Writes all forms of the result, each whole or not at all.
     /// - Returns: the folder.
     package func write(results: String) throws(LoadGenError) -> String {
-        let isPeers = kind == .peers
-        let folder = "\(results)/\(isPeers ? "peers" : "compare")/\(id)"
+        let folder = "\(results)/\(kind == .peers ? "peers" : "compare")/\(id)"
+        try ResultFolder.write(files(), to: folder)
+        return folder
+    }
+
+    /// The JSON file first.
+    private func files() throws(LoadGenError) -> [(name: String, text: String)] {
         let names =
-            isPeers
+            kind == .peers
             ? ["peers.json", "peers.md", "peers.prom", "peers.html"]
             : ["result.json", "report.md", "metrics.prom", "index.html"]
         let texts = [
             try encoded(), ComparisonText.markdown(self), ComparisonText.prometheus(self), ComparisonPage.render(self),
         ]
-        try ResultFolder.write(zip(names, texts).map { ($0, $1) }, to: folder)
-        return folder
+        return zip(names, texts).map { ($0, $1) }
     }
 }

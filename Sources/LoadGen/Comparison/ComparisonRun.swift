@@ -1,181 +1,181 @@
-// Runs the measurements of a comparison in blocks. A block runs every side once and the baseline twice, in random
-// order. The next block reverses the order, so that a steady drift affects all sides equally. After a failure or an
-// interruption, each measurement keeps its complete blocks.
+// Runs the measurements of a comparison in blocks. A block runs every side once, in random order. The next block
+// reverses the order, so that a steady drift affects all sides equally. After a failure or an interruption, each
+// measurement keeps its complete blocks.
 import Base
-import Foundation
-import Glibc
-import LabCluster
 import LabKit
 import LoadCore
 
-/// Something that a block measures on every side.
-struct ComparedWork {
-    let name: String
-    /// The baseline first, and at least one more.
-    let sides: [String]
-    /// The result rows, in the order of the figures.
-    let rows: [(name: String, quantity: Quantity)]
-    /// About how long one side takes; nil if only the first block can tell.
-    var seconds: Double?
-    /// Measures one side (counted from 0) in new processes; `folder` is empty, and the seed is the same for all sides
-    /// of a block. Returns a figure above 0 for each of `rows`.
-    let measure: (_ side: Int, _ folder: String, _ seed: UInt64) throws(LoadGenError) -> [Double]
+/// When a comparison ends.
+enum ComparisonLength: Hashable, Sendable {
+    /// After exactly this many blocks of each measurement.
+    case blocks(Int)
+    /// When the intervals are narrow enough, or when no further block fits into the time.
+    case budget(seconds: Double, precision: Double?)
+
+    static let blocksMax = 1000
 }
 
 final class ComparisonRun {
-    private let works: [ComparedWork]
-    private let blocks: Int
-    private let seed: UInt64
-    /// Holds one folder of each running comparison.
-    private let data: String
+    /// What one measurement has given so far.
+    private struct Tally {
+        let work: ComparedWork
+        /// By block, side and row.
+        var figures: [[[Double?]]] = []
+        var longestBlockSeconds = 0.0
+        var progress = VerdictRule.Progress.undecided
+        var failure: String?
 
-    /// Samples by row, then by block: one value per side, followed by the baseline's second value.
-    private var samples: [String: [[Double]]] = [:]
-    private(set) var failures: [(measurement: String, reason: String)] = []
-    private(set) var steal = 0.0
-    /// The complete blocks of each measurement, and the time that they took.
-    private var spent: [String: (blocks: Int, seconds: Double)] = [:]
+        var isRunning: Bool { failure == nil && work.untouchedReason == nil }
 
-    /// - Precondition: all measurements have the same number of sides.
-    init(_ works: [ComparedWork], blocks: Int, seed: UInt64, data: String) {
-        precondition(Set(works.map(\.sides.count)).count == 1, "the sides of a block run in one order")
-        self.works = works
-        self.blocks = blocks
-        self.seed = seed
-        self.data = data
-    }
-
-    /// The time for the remaining blocks, by those that are complete or else by the estimates; nil without either.
-    var secondsLeft: Double? {
-        var left: Double = 0
-        for work in works where !failures.contains(where: { $0.measurement == work.name }) {
-            let done: (blocks: Int, seconds: Double)? = spent[work.name]
-            let estimate: Double? = work.seconds.map { $0 * Double(work.sides.count + 1) }
-            guard let each = done.map({ $0.seconds / Double($0.blocks) }) ?? estimate else { return nil }
-            left += each * Double(blocks - (done?.blocks ?? 0))
-        }
-        return left
-    }
-
-    /// Measures until all blocks are done.
-    /// - Throws: `interrupted`; `rows` then holds the results so far.
-    func measure() throws(LoadGenError) {
-        let folder = "\(data)/compare-\(getpid())"
-        let claim = try DataClaim(folder)
-        defer {
-            try? FileManager.default.removeItem(atPath: folder)
-            unlink(folder + ".log")
-            claim.release()
-        }
-        for (block, order) in Self.orders(sides: works[0].sides.count + 1, blocks: blocks, seed: seed)
-            .enumerated()
-        {
-            ChildProcess.pad(with: Self.padding(ofBlock: block))
-            let before = ProcessorTimes.now()
-            for work in works where !failures.contains(where: { $0.measurement == work.name }) {
-                do throws(LoadGenError) {
-                    try measure(work, block: block, order, folder: folder)
-                } catch {
-                    if error == .interrupted { throw error }
-                    failures.append((work.name, error.description))
-                    StandardError.write("block \(block + 1), \(work.name): \(error); left out from now on\n")
+        /// Each row for each side but the baseline, from the blocks in which both have a figure.
+        var rows: [ComparisonRow] {
+            work.rows.enumerated().flatMap { index, row in
+                work.sides.indices.dropFirst().compactMap { side -> ComparisonRow? in
+                    var samples = ComparisonRow.Samples()
+                    for block in figures {
+                        guard let baseline = block[0][index], let other = block[side][index] else { continue }
+                        samples.baseline.append(baseline)
+                        samples.side.append(other)
+                    }
+                    return ComparisonRow(row, baseline: work.sides[0], other: work.sides[side], samples: samples)
                 }
             }
-            steal = max(steal, ProcessorTimes.now().steal(since: before))
         }
     }
 
-    private func measure(_ work: ComparedWork, block: Int, _ order: [Int], folder: String) throws(LoadGenError) {
-        let begun: UInt64 = MonotonicClock.now()
-        var figures = [[Double]](repeating: [], count: order.count)
-        for place in order {
-            try Self.empty(folder)
-            figures[place] = try work.measure(
-                place % work.sides.count, folder, (seed &+ UInt64(block)) % 1_000_000_000)
-        }
-        for (index, row) in work.rows.enumerated() {
-            samples[row.name, default: []].append(figures.map { $0[index] })
-        }
-        let shown = zip(work.sides + [work.sides[0] + " once more"], figures).map { name, values in
-            "\(name) " + values.map(ComparisonText.figure).joined(separator: " ")
-        }
-        let before: (blocks: Int, seconds: Double) = spent[work.name] ?? (0, 0)
-        let seconds: Double = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
-        spent[work.name] = (before.blocks + 1, before.seconds + seconds)
-        let left: String = secondsLeft.map { $0 > 0 ? " (about \(NumberText.roughly(seconds: $0)) left)" : "" } ?? ""
-        StandardError.write("block \(block + 1)/\(blocks) \(work.name): \(shown.joined(separator: " · "))\(left)\n")
-    }
+    private let length: ComparisonLength
+    private let seed: UInt64
+    private let machine: any ComparisonMachine
+    private let rule: VerdictRule
+    private var tallies: [Tally]
+    private var checks = ComparisonChecks()
+    private var sides: [ComparisonReport.Side] = []
 
-    /// The results so far. After a single block, a row has only samples and a ratio.
-    var rows: [ComparisonRow] {
-        var rows: [ComparisonRow] = []
-        var comparisons: [(row: Int, comparison: PairedComparison)] = []
-        for (sides, name, quantity) in works.flatMap({ work in work.rows.map { (work.sides, $0.name, $0.quantity) } }) {
-            guard let blocks = samples[name] else { continue }
-            let baseline = blocks.map { $0[0] }
-            let again = blocks.map { $0[sides.count] }
-            for (index, side) in sides.enumerated().dropFirst() {
-                let other = blocks.map { $0[index] }
-                let comparison = PairedComparison(
-                    baseline: baseline, again: again, other: other, isLessBetter: quantity.isLessBetter)
-                if let comparison { comparisons.append((rows.count, comparison)) }
-                let middles = (baseline: Sample(baseline + again).median ?? 1, other: Sample(other).median ?? 1)
-                let ratio = middles.other / middles.baseline
-                rows.append(
-                    ComparisonRow(
-                        row: name, quantity: quantity, baselineSide: sides[0], otherSide: side,
-                        baseline: middles.baseline, other: middles.other,
-                        ratio: quantity.isLessBetter ? 1 / ratio : ratio, verdict: .none,
-                        samples: ComparisonRow.Samples(baseline: baseline, again: again, side: other)))
+    init(_ works: [ComparedWork], length: ComparisonLength, seed: UInt64, machine: any ComparisonMachine) {
+        func count(isPrimary: Bool) -> Int {
+            works.reduce(0) { sum, work in sum + work.rows.count { $0.isPrimary == isPrimary } * (work.sides.count - 1)
             }
         }
-        for (found, judged) in zip(comparisons, PairedComparison.judge(comparisons.map(\.comparison))) {
-            rows[found.row].accept(judged)
-        }
-        return rows
+        self.length = length
+        self.seed = seed
+        self.machine = machine
+        rule = VerdictRule(primaryRows: count(isPrimary: true), otherRows: count(isPrimary: false))
+        tallies = works.map { Tally(work: $0) }
     }
 
-    /// The order of the sides for each block: random, then its reverse, then random again.
-    static func orders(sides: Int, blocks: Int, seed: UInt64) -> [[Int]] {
-        var random = SeededRandom(seed: seed)
-        var orders: [[Int]] = []
-        for block in 0..<blocks {
-            orders.append(block % 2 == 0 ? (0..<sides).shuffled(using: &random) : orders[block - 1].reversed())
+    /// Measures until the end or an interruption, and adds what was found to `result`.
+    func measure(into result: inout ComparisonReport) {
+        while result.state != .aborted, let index = next {
+            do throws(LoadGenError) {
+                try measureBlock(of: index)
+            } catch {
+                if error == .interrupted {
+                    result.state = .aborted
+                } else {
+                    tallies[index].failure = error.description
+                    machine.say("\(tallies[index].work.name): \(error); left out from now on")
+                }
+            }
         }
-        return orders
+        for tally in tallies {
+            if let reason = tally.work.untouchedReason {
+                let row = ComparisonReport.UntouchedRow(row: tally.work.name, reason: reason, place: result.rows.count)
+                result.untouched = (result.untouched ?? []) + [row]
+            }
+            if let failure = tally.failure { result.failures.append("\(tally.work.name): \(failure)") }
+            result.rows += tally.rows
+        }
+        result.blocks = tallies.map(\.figures.count).max() ?? 0
+        result.seconds = machine.seconds
+        result.sides = sides
+        result.checks = checks.summary
+        if case .budget(let seconds, _) = length { result.budgetSeconds = seconds }
+        result.judge()
+    }
+
+    /// The measurement whose block is next: the most urgent one, and among those the one with the fewest blocks.
+    private var next: Int? {
+        tallies.indices.filter { needsBlock(tallies[$0]) }.min { left, right in
+            (tallies[left].progress, tallies[left].figures.count)
+                < (tallies[right].progress, tallies[right].figures.count)
+        }
+    }
+
+    private func needsBlock(_ tally: Tally) -> Bool {
+        guard tally.isRunning else { return false }
+        let done = tally.figures.count
+        switch length {
+        case .blocks(let count):
+            return done < count
+        case .budget(let seconds, _):
+            guard done >= PairedComparison.blocksMin else { return true }
+            return tally.progress != .narrow && done < ComparisonLength.blocksMax
+                && machine.seconds + tally.longestBlockSeconds <= seconds
+        }
+    }
+
+    private func measureBlock(of index: Int) throws(LoadGenError) {
+        let (work, block, begun) = (tallies[index].work, tallies[index].figures.count, machine.seconds)
+        var figures = [[Double?]](repeating: [], count: work.sides.count)
+        for side in Self.order(sides: work.sides.count, block: block, seed: seed) {
+            figures[side] = try run(work, side: side, block: block)
+        }
+        let noise = machine.noiseChecks(after: work)
+        if !noise.isEmpty { checks.add(noise, of: work.name, unit: "block") }
+        tallies[index].figures.append(figures)
+        tallies[index].longestBlockSeconds = max(tallies[index].longestBlockSeconds, machine.seconds - begun)
+        if case .budget(_, let precision) = length {
+            let comparisons = tallies[index].rows.compactMap(\.comparison)
+            tallies[index].progress = rule.progress(of: comparisons, precision: precision)
+        }
+        machine.say(progressLine(tallies[index], figures))
+    }
+
+    private func run(_ work: ComparedWork, side: Int, block: Int) throws(LoadGenError) -> [Double?] {
+        let name = work.sides[side]
+        let outcome = try work.measure(side, machine.prepareRun(block: block), (seed &+ UInt64(block)) % 1_000_000_000)
+        checks.add(outcome.checks, of: "\(work.name) on \(name)", unit: "run")
+        if let known = sides.firstIndex(where: { $0.name == name }) {
+            sides[known].settings.merge(outcome.settings) { first, _ in first }
+        } else {
+            sides.append(ComparisonReport.Side(name: name, settings: outcome.settings))
+        }
+        var figures: [Double?] = []
+        for (index, row) in work.rows.enumerated() {
+            let figure = (index < outcome.figures.count ? outcome.figures[index] : nil) ?? 0
+            let isKnown = figure > 0 && figure.isFinite
+            guard isKnown || !row.isPrimary else { throw .failed("\(name) gave no figure of \(row.name)") }
+            figures.append(isKnown ? figure : nil)
+        }
+        return figures
+    }
+
+    /// `[12 s of 80 s] block 2, writes: posix 8 000 ops/s, uring 8 100 ops/s`, with each primary row.
+    private func progressLine(_ tally: Tally, _ figures: [[Double?]]) -> String {
+        let rows = tally.work.rows.enumerated().filter(\.element.isPrimary).map { index, row in
+            let values = zip(tally.work.sides, figures).map { side, values in
+                "\(side) \(ComparisonText.figure(values[index] ?? 0)) \(row.quantity.rawValue)"
+            }
+            return "\(row.name): \(values.joined(separator: ", "))"
+        }
+        let elapsed = NumberText.fixed(machine.seconds, 0)
+        let place =
+            switch length {
+            case .blocks(let count): "[\(elapsed) s] block \(tally.figures.count) of \(count)"
+            case .budget(let seconds, _):
+                "[\(elapsed) s of \(NumberText.fixed(seconds, 0)) s] block \(tally.figures.count)"
+            }
+        return "\(place), \(rows.joined(separator: " · "))" + (tally.progress == .narrow ? " (precise enough)" : "")
+    }
+
+    /// The order of the sides in a block: random, then its reverse, then random again.
+    static func order(sides: Int, block: Int, seed: UInt64) -> [Int] {
+        var random = SeededRandom(seed: SeededRandom.mix(seed) &+ UInt64(block / 2))
+        let order = (0..<sides).shuffled(using: &random)
+        return block % 2 == 0 ? order : order.reversed()
     }
 
     /// Filler for the environment of a block's processes. Its size moves their stacks, so that no side keeps a lucky
     /// alignment through all blocks (Mytkowicz et al., ASPLOS 2009). The steps visit every 16th byte of a page.
     static func padding(ofBlock block: Int) -> String { String(repeating: "x", count: block * 1584 % 4096) }
-
-    /// Recreates `folder` empty and flushes all dirty pages.
-    private static func empty(_ folder: String) throws(LoadGenError) {
-        do {
-            if access(folder, F_OK) == 0 { try FileManager.default.removeItem(atPath: folder) }
-            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        } catch {
-            throw .failed("can't empty \(folder): \(error)")
-        }
-        sync()
-    }
-}
-
-/// Processor time of the whole machine since its start, in clock ticks.
-struct ProcessorTimes {
-    var all: UInt64
-    /// Given to other guests of the same host.
-    var stolen: UInt64
-
-    /// Reads /proc/stat; returns zeros if the file is missing.
-    static func now() -> ProcessorTimes {
-        let text = String(decoding: FileManager.default.contents(atPath: "/proc/stat") ?? Data(), as: UTF8.self)
-        let times = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst().prefix(8).map { UInt64($0) ?? 0 }
-        return ProcessorTimes(all: times.reduce(0, &+), stolen: times.count == 8 ? times[7] : 0)
-    }
-
-    func steal(since before: ProcessorTimes) -> Double {
-        guard all > before.all, stolen >= before.stolen else { return 0 }
-        return Double(stolen - before.stolen) / Double(all - before.all)
-    }
 }

@@ -8,6 +8,9 @@ enum ComparisonText {
         value >= 100 ? NumberText.rate(value) : NumberText.fixed(value, value >= 10 ? 1 : value >= 1 ? 2 : 4)
     }
 
+    /// A value with the row's unit.
+    static func figure(_ value: Double, of row: ComparisonRow) -> String { "\(figure(value)) \(row.quantity.rawValue)" }
+
     static func percent(_ part: Double) -> String { NumberText.fixed(100 * part, part < 0.1 ? 1 : 0) + " %" }
 
     static func interval(_ row: ComparisonRow) -> String {
@@ -19,53 +22,114 @@ enum ComparisonText {
         row.pValue.map { $0 < 0.001 ? "< 0.001" : NumberText.fixed($0, 3) } ?? "–"
     }
 
-    /// The verdict. An unclear one also shows the smallest detectable difference.
-    static func verdict(_ row: ComparisonRow) -> String {
-        guard row.verdict == .unclear, let detectable = row.detectable else { return row.word }
-        return "~ (could see ≥ \(percent(detectable)))"
-    }
-
     /// Describes the machine, the commit and the size of the comparison.
     static func surroundings(_ result: ComparisonReport) -> String {
         let machine = result.environment
         var text = "\(machine.host): \(machine.cpu), \(machine.vcpus) vCPU, Linux \(machine.kernel); commit "
         text += machine.shortCommit + (machine.dirty ? " with changes" : "")
         guard result.isInterleaved else { return text }
-        text +=
-            "; \(result.blocks) blocks, seed \(result.seed), \(NumberText.fixed(result.seconds, 0)) s; steal at most "
+        let fewest = result.rows.filter(\.leads).map(\.samples.side.count).min() ?? result.blocks
+        text += "; \(fewest < result.blocks ? "\(fewest) to " : "")\(NumberText.counted(result.blocks, "block")) "
+        text += "in \(NumberText.fixed(result.seconds, 0)) s, seed \(result.seed); steal at most "
         return text + percent(result.steal)
     }
 
-    static let explanation = """
-        Each block runs every side once and the baseline twice, in random order, each time in new processes. Ratios \
-        are paired inside blocks; above 1 is better than the baseline. The interval is that of Hodges and Lehmann at \
-        95 % (below six blocks it goes from the least ratio to the greatest, which is less sure). Noise is what two \
-        runs of the baseline differ by. "faster" and "slower" (for memory "less" and "more") need p < 0.05 by \
-        Wilcoxon's signed-rank test, corrected for all rows (Holm), and a difference beyond the noise and 3 %. \
-        "same": the whole interval lies within them. "~": no difference beyond the noise; in brackets the smallest \
-        one that these blocks would have shown in about three of four cases. "–": too few blocks for a verdict on so \
-        many rows.
-        """
+    /// The command line, quoted for a shell.
+    static func command(_ result: ComparisonReport) -> String? {
+        result.command.map { arguments in
+            let words = arguments.map { word in
+                let isPlain = !word.isEmpty && word.allSatisfy { $0.isLetter || $0.isNumber || "-_=.,:/%".contains($0) }
+                return isPlain ? word : "'\(word.replacing("'", with: "'\\''"))'"
+            }
+            return (["LoadGen"] + words).joined(separator: " ")
+        }
+    }
+
+    /// What a reader must know before the table. The conclusion itself says if a comparison is not valid.
+    static func remarks(_ result: ComparisonReport) -> [String] {
+        var remarks = result.isValid ? [result.validity].compactMap(\.self) : []
+        if result.state == .aborted { remarks.append("Interrupted: these are the blocks that were complete.") }
+        if let budget = result.budgetSeconds, result.seconds > budget, result.blocks == PairedComparison.blocksMin {
+            remarks.append(
+                "The \(result.blocks) blocks that an interval needs took longer than the budget of "
+                    + "\(NumberText.fixed(budget, 0)) s. Choose fewer --rows or a larger --budget.")
+        }
+        if result.isInterleaved, result.rule == nil {
+            remarks.append(
+                "These verdicts come from an earlier rule, which misses many differences. "
+                    + "LoadGen report FOLDER --judge-again applies today's.")
+        }
+        return remarks
+    }
+
+    static func method(_ result: ComparisonReport) -> [String] {
+        let blocks =
+            "A block runs every side in random order, each time in new processes. A ratio is paired within "
+            + "blocks, so it can differ from the ratio of the medians. Above 1 is better than the baseline."
+        guard result.rule != nil else { return [blocks] }
+        return [
+            blocks,
+            "The interval is a t interval of the ratios' logarithms; from ten blocks on, the extreme ones are trimmed. "
+                + "It is widened for the number of rows (Holm), so that equal sides differ in at most 3 of 100 tables.",
+            "A side is faster or slower if the interval excludes 1 and the difference exceeds 3 %. “Same” means a "
+                + "smaller difference, or an interval within 5 %. “Not clear” means that the interval allows both no "
+                + "difference and one that matters. Docs/Verdicts.md has the details.",
+        ]
+    }
 
     static func markdown(_ result: ComparisonReport) -> String {
-        var text = "# Compared: \(result.kind.rawValue)\n\n**\(result.sidesText).** \(result.summary)\n\n"
-        text += surroundings(result) + "\n\n"
-        if result.state == .aborted { text += "Interrupted: these are the blocks that were complete.\n\n" }
-        text += result.notes.map { $0 + "\n\n" }.joined()
-        text += "| row | compared | \(result.baselineName) | \(result.otherName) "
-        text += "| ratio | interval | noise ± | p | verdict |\n"
-        text += "|---|---|--:|--:|--:|--:|--:|--:|---|\n"
-        for row in result.rows {
-            let cells = [
-                row.row, "\(row.otherSide) by \(row.baselineSide)", "\(figure(row.baseline)) \(row.quantity.rawValue)",
-                "\(figure(row.other)) \(row.quantity.rawValue)", "**\(NumberText.fixed(row.ratio, 3))**", interval(row),
-                row.noise.map(percent) ?? "–", probability(row), verdict(row),
-            ]
-            text += "| " + cells.joined(separator: " | ") + " |\n"
+        let failed = result.failedChecks.map { check in
+            "- \(check.voidsRun || check.isAboutData ? "Failed" : "Warning") \(check.check): \(check.detail)"
         }
-        if result.kind == .matrix { text += "\n" + matrix(result.rows) }
-        text += result.failures.map { "\nNot measured: \($0)\n" }.joined()
-        return text + (result.isInterleaved ? "\n\(explanation)\n" : "") + "\n\(result.conclusion)\n"
+        let settings = (result.sides ?? []).filter { !$0.settings.isEmpty }.map { side in
+            "- \(side.name): " + side.settings.map { "\($0)=\($1)" }.sorted().joined(separator: ", ")
+        }
+        var parts = [
+            "# Compared: \(result.sidesText)", command(result).map { "    " + $0 } ?? "", surroundings(result),
+        ]
+        parts += [settings.joined(separator: "\n")] + result.notes + [table(result)]
+        if result.kind == .matrix { parts.append(matrix(result.rows)) }
+        parts += result.failures.map { "Not measured: \($0)" } + remarks(result)
+        parts += [failed.joined(separator: "\n"), result.conclusion]
+        return parts.filter { !$0.isEmpty }.joined(separator: "\n\n") + "\n"
+    }
+
+    /// Its columns are padded, because it is read on a terminal too.
+    private static func table(_ result: ComparisonReport) -> String {
+        let head = ["row", result.baselineName, result.otherName, "ratio", "blocks", "\(result.otherName) is"]
+        let rows = result.lines.map { line -> [String] in
+            switch line {
+            case .untouched(let row): return [row.row, "", "", "", "", row.reason]
+            case .measured(let row):
+                let names = result.isOnePair ? ["", ""] : [row.baselineSide + " ", row.otherSide + " "]
+                let hasOnlyInterval = row.verdict == .none && row.low != nil
+                return [
+                    row.row, names[0] + figure(row.baseline, of: row), names[1] + figure(row.other, of: row),
+                    NumberText.fixed(row.ratio, 3), String(row.samples.side.count),
+                    row.findingText + (hasOnlyInterval ? " (ratio \(interval(row)))" : ""),
+                ]
+            }
+        }
+        guard !rows.isEmpty else { return "" }
+        let cells = ([head] + rows).map { $0.map(cell) }
+        let widths = head.indices.map { column in cells.map { $0[column].count }.max() ?? 0 }
+        let numbers = 1..<head.count - 1
+        var lines = cells.map { line in
+            line.enumerated().map { column, text in
+                let padding = String(repeating: " ", count: widths[column] - text.count)
+                return numbers.contains(column) ? padding + text : text + padding
+            }
+        }
+        let rule = widths.enumerated().map { column, width in
+            String(repeating: "-", count: max(1, width - 1)) + (numbers.contains(column) ? ":" : "-")
+        }
+        lines.insert(rule, at: 1)
+        return lines.map { "| " + $0.joined(separator: " | ") + " |" }.joined(separator: "\n")
+    }
+
+    /// Keeps a user's text inside its cell.
+    private static func cell(_ text: String) -> String {
+        text.split(whereSeparator: \.isNewline).joined(separator: " ").replacing("|", with: "\\|")
     }
 
     /// Ratios by row and side. Significant differences are bold.
@@ -73,14 +137,14 @@ enum ComparisonText {
         let grid = ComparisonGrid(rows)
         guard let baseline = rows.first?.baselineSide else { return "" }
         var text = "Ratios to \(baseline); bold ones are told apart:\n\n| row | "
-        text += grid.sides.joined(separator: " | ") + " |\n|---|" + grid.sides.map { _ in "--:|" }.joined() + "\n"
+        text += grid.sides.map(cell).joined(separator: " | ") + " |\n|---|" + grid.sides.map { _ in "--:|" }.joined()
         for name in grid.rows {
             let cells = grid.sides.map { side in
                 guard let row = grid[name, side] else { return "–" }
                 let ratio = NumberText.fixed(row.ratio, 2)
-                return row.verdict == .better || row.verdict == .worse ? "**\(ratio)**" : ratio
+                return row.differs ? "**\(ratio)**" : ratio
             }
-            text += "| \(name) | " + cells.joined(separator: " | ") + " |\n"
+            text += "\n| \(cell(name)) | " + cells.joined(separator: " | ") + " |"
         }
         return text
     }
@@ -104,7 +168,7 @@ enum ComparisonText {
         gauge("ratio_high", "Upper end of the ratio's interval.") { $0.high }
         gauge("baseline", "Median of the baseline, in the unit of the row.") { $0.baseline }
         gauge("side", "Median of the side, in the unit of the row.") { $0.other }
-        gauge("noise_ratio", "What two runs of the baseline differ by, as a part of 1.") { $0.noise }
+        gauge("noise_ratio", "Standard deviation of one run, as a part of 1.") { $0.noise }
         gauge("detectable_ratio", "Smallest difference that would have been seen, as a part of 1.") { $0.detectable }
         text.family("loadgen_compare_verdict", .gauge, "1 for the verdict of a row.")
         for row in result.rows {

@@ -38,9 +38,6 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
 
     @OptionGroup var options: BlockOptions
 
-    @Flag(help: "Run a debug build as it is; the result says so.")
-    var debugOk: Bool = false
-
     package init() {}
 
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
@@ -66,13 +63,11 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
             return Array((try Self.figures(outcome) + [memory]).prefix(rows.count))
         }
         let works: [ComparedWork] = try options.choose(among: [work]) { $0.name }
-        try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: debugOk)
-        var result: ComparisonReport = ComparisonStage.emptyResult(
-            .peers, blocks: options.blockCount(rows: rows.count), seed: options.anySeed, quick: options.quick)
-        result.notes = notes
-        try ComparisonStage.measure(works, into: &result, data: URL(fileURLWithPath: options.folder).path)
+        try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: options.debugOk)
+        let result = try ComparisonStage.measure(
+            works, kind: .peers, options: options, arguments: arguments, notes: notes)
         do throws(LoadGenError) {
-            return try ComparisonStage.finish(result, results: options.results)
+            return try ComparisonStage.finish(result, options: options)
         } catch {
             guard isDataLost else { throw error }
             return .dataLost

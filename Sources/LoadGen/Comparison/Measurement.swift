@@ -70,18 +70,9 @@ package struct Measurement: Sendable {
         }
     }
 
-    /// About how long one run takes, with its preparation.
-    func expectedSeconds(_ size: MeasurementSize) -> Double {
-        switch work {
-        case .disk: size.diskSeconds + Double(size.fileBytes) / 400e6
-        case .storage(let verbs, _, _, let keys): 0.3 + Double(verbs.count * keys) * size.keyShare / 500_000
-        case .server(let options, _): 8 + (options.contains("--headline-only") ? 4 : 14) * size.serverSeconds
-        }
-    }
-
     /// The measurement on each of these sides.
     func work(_ sides: [ComparisonSide], _ size: MeasurementSize) -> ComparedWork {
-        ComparedWork(name: name, sides: sides.map(\.name), rows: rows, seconds: expectedSeconds(size)) {
+        ComparedWork(name: name, sides: sides.map(\.name), rows: rows) {
             index, folder, seed throws(LoadGenError) in
             let side = sides[index]
             let output = try ChildRun.run(

@@ -9,16 +9,12 @@ from scipy import stats
 dice = numpy.random.default_rng(19)
 
 
-def wilcoxon(differences):
-    """Exact also with ties, where scipy goes through all signs; normal from 51 values on."""
-    values = numpy.array(differences)
-    if len(values) > 50:
-        answer = stats.wilcoxon(values, method="asymptotic", correction=True)
-    elif len(numpy.unique(abs(values))) == len(values) and all(values != 0):
-        answer = stats.wilcoxon(values, method="exact")
-    else:
-        answer = stats.wilcoxon(values, method=stats.PermutationMethod(n_resamples=numpy.inf))
-    return dict(differences=differences, p=float(answer.pvalue))
+def trimmed(values):
+    """Yuen's test against a constant sample is the test of Tukey and McLaughlin, also in its degrees of freedom."""
+    count = len(values)
+    cut = 0 if count < 10 else count // 7
+    answer = stats.ttest_ind(values, numpy.zeros(count), equal_var=False, trim=(cut + 0.5) / count)
+    return dict(logarithms=values, p=float(answer.pvalue))
 
 
 def quantile(count, part, confidence):
@@ -46,7 +42,9 @@ def split(before, after):
 samples = [dice.normal(0.4, 1, count).round(3).tolist() for count in (1, 5, 6, 9, 20, 50, 51, 200)]
 samples += [dice.integers(-3, 6, count).astype(float).tolist() for count in (6, 9, 12, 80)]
 found = dict(
-    wilcoxon=[wilcoxon(sample) for sample in samples],
+    trimmed=[trimmed(sample) for sample in samples if len(sample) >= 3],
+    student=[[degrees, part, float(stats.t.isf(part / 2, degrees))] for degrees in (1, 2, 3, 8, 45)
+             for part in (0.05, 1e-4)],
     quantiles=[quantile(count, part, confidence) for count in (5, 6, 10, 100, 2500)
                for part in (0.5, 0.99) for confidence in (0.9, 0.95)],
     ratios=[ratio(count, paired) for count in (12, 40) for paired in (True, False)],

@@ -30,22 +30,18 @@ enum PeersStage {
             pairs.contains { [$0.program, $0.tool].contains(program) }
         }
         try PeerProgram.check(programs, paths)
-        if command.options.loadgen == nil { try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false) }
-
-        let works = pairs.map(\.work)
-        let blocks = command.options.blockCount(rows: works.reduce(0) { $0 + $1.rows.count })
-        var result = ComparisonStage.emptyResult(
-            .peers, blocks: blocks, seed: command.options.anySeed, quick: command.options.quick)
-        result.notes = programs.flatMap { notes($0, paths[$0] ?? "") }
-        for note in pairs.compactMap(\.note) where !result.notes.contains(note) { result.notes.append(note) }
-        if RunEnvironment.isDebugBuild {
-            result.notes.append("The load came from a debug build of LoadGen: kv, etcd and log are not to be quoted.")
+        if command.options.loadgen == nil {
+            try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: command.options.debugOk)
         }
-        try ComparisonStage.measure(works, into: &result, data: URL(fileURLWithPath: command.options.folder).path)
+
+        var remarks = programs.flatMap { notes($0, paths[$0] ?? "") }
+        for note in pairs.compactMap(\.note) where !remarks.contains(note) { remarks.append(note) }
+        var result = try ComparisonStage.measure(
+            pairs.map(\.work), kind: .peers, options: command.options, arguments: arguments, notes: remarks)
         let limits: [String] = ServerPair.markGeneratorLimits(
             in: &result.rows, threads: PeerLoad.threads, processors: ProcessInfo.processInfo.activeProcessorCount)
         result.notes += limits
-        let status: ExitStatus = try ComparisonStage.finish(result, results: command.options.results)
+        let status: ExitStatus = try ComparisonStage.finish(result, options: command.options)
         if command.suite == .generator, result.state != .aborted { try GeneratorCheck.judge(result.rows) }
         return status
     }

@@ -1,0 +1,80 @@
+// The steps that every kind of comparison shares: measuring its works, and printing and storing the result.
+import Base
+import Foundation
+import LabKit
+import LoadCore
+
+extension ComparisonStage {
+    /// Measures for as long as `options` say. An interruption keeps the complete blocks.
+    /// - Parameter arguments: LoadGen's command line without secrets; it is stored in the result.
+    static func measure(
+        _ works: [ComparedWork], kind: ComparisonKind, options: BlockOptions, arguments: [String], notes: [String] = []
+    ) throws(LoadGenError) -> ComparisonReport {
+        var result = emptyResult(kind, seed: options.anySeed, quick: options.quick)
+        result.command = arguments
+        result.notes = notes
+        let measured = works.filter { $0.untouchedReason == nil }
+        let length = options.length(measurements: measured.count)
+        StandardError.write(announcement(measured, length) + "; seed \(result.seed); Ctrl-C keeps complete blocks\n")
+        SignalThread.start()
+        let machine = try LocalMachine(data: URL(fileURLWithPath: options.folder).path)
+        defer { machine.close() }
+        ComparisonRun(works, length: length, seed: result.seed, machine: machine).measure(into: &result)
+        result.steal = machine.steal
+        // With another build, this process only waits; but it drives some peers itself.
+        if RunEnvironment.isDebugBuild, kind == .peers || (kind != .commits && options.loadgen == nil) {
+            let check = Check("release_build", passed: false, detail: "LoadGen was built for debug")
+            result.checks = [check] + (result.checks ?? []).filter { $0.check != check.check }
+        }
+        return result
+    }
+
+    private static func announcement(_ works: [ComparedWork], _ length: ComparisonLength) -> String {
+        let sides = Set(works.map(\.sides)).count == 1 ? works[0].sides : []
+        let pairing = sides.first.map { "\(sides.dropFirst().joined(separator: ", ")) against \($0): " } ?? ""
+        let end =
+            switch length {
+            case .blocks(let count): "\(count) blocks"
+            case .budget(let seconds, _): "until the intervals are narrow or \(NumberText.fixed(seconds, 0)) s are over"
+            }
+        return "\(pairing)\(NumberText.counted(works.count, "measurement")), \(end)"
+    }
+
+    /// A result without rows, as of now and of this machine.
+    static func emptyResult(_ kind: ComparisonKind, seed: UInt64, quick: Bool) -> ComparisonReport {
+        let started = WallTime.now()
+        let executable = try? PackageCheckout.runningExecutable()
+        let checkout = executable.flatMap { PackageCheckout.containing(executable: $0)?.folder }
+        let environment = RunEnvironment.capture(
+            dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
+        return ComparisonReport(
+            id: "\(started.compact)-\(kind.rawValue)-\(environment.shortCommit)", kind: kind,
+            started: started.iso8601, environment: environment, blocks: 1, seed: seed, quick: quick)
+    }
+
+    /// Prints and writes the result.
+    static func finish(_ result: ComparisonReport, options: BlockOptions) throws(LoadGenError) -> ExitStatus {
+        do {
+            // The conclusion is the last thing on the terminal, even if no file can be written.
+            defer { StandardOutput.write(ComparisonText.markdown(result)) }
+            StandardError.write("written: \(try result.write(results: options.results))\n")
+        }
+        return try status(of: result, isStrict: options.strict)
+    }
+
+    /// Throws if a measurement failed, or if `aa` found a difference, because the method is then unreliable.
+    static func status(of result: ComparisonReport, isStrict: Bool) throws(LoadGenError) -> ExitStatus {
+        let failed = result.failedChecks
+        if failed.contains(where: \.isAboutData) { return .dataLost }
+        if result.state == .aborted { return .interrupted }
+        let wrong = result.rows.filter(\.differs).map(\.row)
+        if result.kind == .aa, !wrong.isEmpty {
+            throw .failed("equal things were told apart: \(wrong.joined(separator: ", "))")
+        }
+        guard result.failures.isEmpty else {
+            throw .failed("\(NumberText.counted(result.failures.count, "measurement")) failed")
+        }
+        if isStrict, !result.isValid { return .invalid }
+        return failed.contains { $0.check == Check.threshold } ? .thresholdMissed : .success
+    }
+}

@@ -1,0 +1,96 @@
+// The words, the page and the files of a comparison's result.
+import ArgumentParser
+import Foundation
+import LabKit
+import SuiteTraits
+import Testing
+
+@testable import LabComparison
+@testable import LoadCore
+@testable import LoadGenCommands
+
+private func row(
+    _ name: String, _ verdict: Verdict, _ low: Double, _ ratio: Double, _ high: Double, _ quantity: Quantity = .rate,
+    side: String = "uring"
+) -> ComparisonRow {
+    ComparisonRow(
+        row: name, quantity: quantity, baselineSide: "posix", otherSide: side, baseline: 1, other: ratio, ratio: ratio,
+        low: low, high: high, verdict: verdict, samples: ComparisonRow.Samples())
+}
+
+private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backends) -> String {
+    var result = SimulatedMachine().compare([], .blocks(3))
+    (result.rows, result.kind) = (rows, kind)
+    return result.conclusion
+}
+
+@Suite(.shared) struct ComparisonReportTests {
+    private let win = row("reads", .better, 1.1, 1.2, 1.3)
+    private let loss = row("writes", .worse, 0.66, 0.77, 0.9)
+    private let open = row("scans", .unclear, 0.88, 0.97, 1.08)
+
+    @Test func aFindingIsTheChangeOfTheQuantity() {
+        #expect(loss.findingText == "slower by 23 % (10 … 34 %)")
+        #expect(row("", .worse, 0.625, 0.8, 0.909, .latency).findingText == "slower by 25 % (10 … 60 %)")
+        #expect(row("", .better, 1.111, 1.25, 1.429, .memory).findingText == "less by 20 % (10 … 30 %)")
+        #expect(row("", .better, 5.2, 5.6, 6.3).findingText == "5.6× faster (5.2 … 6.3×)")
+        #expect(open.findingText == "not clear (12 % slower … 8 % faster)")
+        #expect(row("", .unclear, 0.01, 1, 100).findingText == "not clear")
+    }
+
+    @Test func adviceNamesWhatMayBeWorse() {
+        #expect(conclusion(win) == "Against posix, uring is faster by 20 % (10 … 30 %) in “reads”. Choose uring.")
+        #expect(conclusion(win, open).hasSuffix("Choose uring, but it may be worse by up to 12 % in “scans”."))
+        #expect(conclusion(win, row("scans", .unclear, 0.97, 1.1, 1.2)).hasSuffix("Choose uring."))
+        #expect(conclusion(win, loss).hasSuffix("Choose uring only if “reads” matters more to you than “writes”."))
+        #expect(conclusion(loss, open).hasSuffix("Choose posix, but it may be worse by up to 7 % in “scans”."))
+        #expect(
+            conclusion(open, kind: .commits).hasSuffix("no regression, but it may be worse by up to 12 % in “scans”."))
+        #expect(conclusion(win, loss, row("reads", .better, 1.05, 1.1, 1.2, side: "auto")).hasSuffix("Choose auto."))
+        #expect(conclusion(open).hasPrefix("No difference was found between posix and uring, but one of up to 12 %"))
+        #expect(conclusion(row("reads", .none, 2, 2, 2)).hasPrefix("There are too few blocks for a verdict."))
+    }
+
+    @Test func thePageShowsSamplesSettingsAndUntouchedRows() throws {
+        let rows = [ComparedRow("a|<b>", .rate, isPrimary: true)]
+        let work = ComparedWork(name: "a", sides: ["<x>", "y"], rows: rows) { side, _, _ throws(LoadGenError) in
+            SideOutcome(figures: [Double(side + 1)], settings: ["STRATA_IO": "<io\(side)>", "nodeCount": "3"])
+        }
+        let skipped = ComparedWork.untouched("skip list", reason: "--io does not touch the skip list")
+        var result = SimulatedMachine().compare([skipped, work], .blocks(4))
+        result.command = ["compare", "--side", "--io <x>"]
+        let (page, markdown) = (ComparisonPage.render(result), ComparisonText.markdown(result))
+        #expect(page.ranges(of: " sample\"").count == 8)
+        #expect(page.contains("&lt;io1&gt;") && page.contains("LoadGen compare --side '--io &lt;x&gt;'"))
+        #expect(!page.contains("<x>") && !page.contains("a|<b>"))
+        #expect(!page.contains("http"), "a page loads nothing from elsewhere")
+        #expect(page.contains(#/class="verdict conclusion"(?s:.*)does not touch(?s:.*)<summary>Method/#))
+        #expect(markdown.contains(#/\| skip list .* does not touch the skip list *\|\n\| a\\\|<b> /#))
+        #expect(markdown.hasSuffix(result.conclusion + "\n"))
+        #expect(ComparisonText.prometheus(result).contains("verdict=\"faster\"} 1"))
+        let stored = try #require(ComparisonReport.decoded(Data(result.encoded().utf8)))
+        #expect(stored.sides == result.sides && ComparisonPage.render(stored) == page)
+        result.kind = .matrix
+        #expect(ComparisonPage.render(result).contains("Ratios to &lt;x&gt;"))
+    }
+
+    /// The earlier rule advised hashlog on these samples, as "ahead, and worse in no row".
+    @Test func anEarlierResultOpensAndIsJudgedAgain() throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString)
+        defer { try? FileManager.default.removeItem(at: folder) }
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        let file = folder.appendingPathComponent("result.json")
+        let fixture = URL(fileURLWithPath: #filePath + "/../../../Fixtures/Results/engines.json").standardized
+        try FileManager.default.copyItem(at: fixture, to: file)
+        func page(_ words: String...) throws -> String {
+            try ReportCommand.parse([folder.path] + words).write()
+            return try String(contentsOfFile: folder.path + "/index.html", encoding: .utf8)
+        }
+        #expect(try page().contains("Choose hashlog, but it may be worse by up to 34 % in “store fillrandom”"))
+        #expect(try Data(contentsOf: file) == Data(contentsOf: fixture))
+        #expect(try page("--judge-again").contains("hashlog is slower by 22 %"))
+        let judged = try #require(ComparisonReport.decoded(Data(contentsOf: file)))
+        #expect(judged.rows.map(\.verdict) == [.worse, .worse, .better])
+        #expect(judged.rows.allSatisfy { $0.samples.again.count == 7 })
+    }
+}
