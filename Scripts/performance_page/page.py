@@ -5,7 +5,7 @@ import statistics
 import textwrap
 from collections.abc import Callable
 
-from .comparisons import advice, number, rows_table, table
+from .comparisons import number, rows_table, table, warnings
 from .plan import PLAN
 from .results import PAGES, Document, Result, ResultError, load
 
@@ -19,9 +19,10 @@ INTRODUCTION: list[str] = [
     "the load generator share that machine's processors and its disk. Don't compare the rates of different sections, "
     "and measure your own machine before you plan with them. Unless a row says otherwise, a cluster has three nodes, "
     "uses posix, arena, lsm and tcp, and syncs each write on a majority before it answers.",
-    "In a comparison, a ratio above 1 means that the other side is better than the baseline: faster, or smaller. "
-    "*Better* and *worse* are [LoadGen's verdicts](Comparing.md#how-a-figure-comes-about). *Probably* marks a "
-    "comparison with too few blocks for a verdict, whose interval excludes 1 and whose difference exceeds the noise.",
+    "In a comparison, a ratio above 1 means that the other side is better than the baseline: faster, or smaller. The "
+    "columns show medians. The ratio is paired within blocks, so it can differ from theirs. The last column and the "
+    "conclusions are [LoadGen's verdicts](Verdicts.md), with the interval in brackets. *Not clear* does not mean "
+    "equal: the interval says how large a difference may be.",
 ]
 MEASURING: list[str] = [
     "## Measure it again",
@@ -30,10 +31,11 @@ MEASURING: list[str] = [
     "Scripts/performance --only headline growth   # only these sections\n"
     "Scripts/performance --programs DIR           # ready release builds of Server and LoadGen\n"
     "Scripts/performance --write-only             # writes this page from the stored results\n"
+    "Scripts/performance --publish backends DIR   # takes a section from a result folder that you already have\n"
     "```",
     "The script says how long it will take. The sections on other systems need "
-    "[those programs](Comparing.md#other-systems). It publishes only [valid](Honesty.md) runs, and only complete "
-    "comparisons during which the host took at most a tenth of the processors away. It repeats any other measurement, "
+    "[those programs](Comparing.md#other-systems). It publishes only complete and [valid](Honesty.md) runs and "
+    "comparisons. It repeats any other measurement, "
     "at most `--tries` times in all, and takes the first valid result, not the best. If none is valid, the section "
     "keeps its earlier results and the script exits with 1. Lost data is never retried: the script stops with 3.",
     "`Results/published` holds one current result for each measurement. `Scripts/check-claims` fails if this page or "
@@ -52,9 +54,9 @@ def milliseconds(seconds: float) -> str:
     return f"{number(seconds * 1000)} ms"
 
 
-def p99(row: Document) -> str:
+def p99(row: Document, clock: str = "service") -> str:
     """LoadGen leaves a percentile out unless ten values lie beyond it."""
-    quantiles: list[Document] = row.get("service", {}).get("quantiles", [])
+    quantiles: list[Document] = row.get(clock, {}).get("quantiles", [])
     return next((milliseconds(each["seconds"]) for each in quantiles if each["quantile"] == 0.99), "not known")
 
 
@@ -74,16 +76,22 @@ def machine(result: Result) -> str:
 
 def headline_table(run: Document) -> str:
     put, get, random_put, random_get, ingest, writes = (scenario(run, name) for name in (
-        "skiplist_put", "skiplist_get", "skiplist_put_random", "skiplist_get_random", "ingest", "kv_write"))
+        "skiplist_hash_put", "skiplist_hash_get", "skiplist_hash_put_random", "skiplist_hash_get_random", "ingest",
+        "kv_write"))
+    # Runs of earlier versions have neither figure.
+    paced: str = "".join(f"; at 100,000 records/s, p99 {p99(row, 'response')}"
+                         for row in run["scenarios"] if row["scenario"] == "ingest_100k")
+    stall: str = f", longest stall {milliseconds(writes['stall_seconds'])}" if "stall_seconds" in writes else ""
 
     def rate(row: Document) -> str:
         return number(row["operations_per_second"])
 
     return table("figure|result|load", [
-        ["skip list", f"{rate(put)} puts/s, {rate(get)} gets/s",
-         f"{put['title']}; in random order {rate(random_put)} puts/s, {rate(random_get)} gets/s"],
-        ["ingest", f"{rate(ingest)} records/s", ingest["title"].split(";")[0]],
-        ["writes", f"{rate(writes)} writes/s, p99 {p99(writes)}", f"{writes['clients']} clients, {writes['title']}"],
+        ["skip list", f"{rate(random_put)} puts/s, {rate(random_get)} gets/s",
+         f"{random_put['title']}; in key order {rate(put)} puts/s, {rate(get)} gets/s"],
+        ["ingest", f"{rate(ingest)} records/s{paced}", ingest["title"].split(";")[0]],
+        ["writes", f"{rate(writes)} writes/s, p99 {p99(writes)}{stall}",
+         f"{writes['clients']} clients, {writes['title']}"],
         ["failover", gaps(run),
          f"the time without an acknowledged write; the leader is killed {len(run['failover']['trials'])} times"]])
 
@@ -93,8 +101,9 @@ def headline(results: list[Result]) -> list[str]:
     checked: Document = run["verification"]
     return [
         headline_table(run),
-        f"The p99 is service time in a closed loop. The disk alone takes {milliseconds(run['floor']['p50_seconds'])} "
-        f"for an append with `fdatasync`. After all nodes were killed, LoadGen read back {checked['keys_checked']:,} "
+        f"The p99 of writes is service time in a closed loop. The disk alone takes "
+        f"{milliseconds(run['floor']['p50_seconds'])} for an append with `fdatasync`. "
+        f"After all nodes were killed, LoadGen read back {checked['keys_checked']:,} "
         f"keys and {checked['records_checked']:,} records; {checked['keys_lost'] + checked['records_lost']} were lost."]
 
 
@@ -108,7 +117,7 @@ def restarts(results: list[Result]) -> list[str]:
 
 def comparison(results: list[Result]) -> list[str]:
     document: Document = results[0].document
-    return [rows_table(document), *advice(document), *document["notes"]]
+    return [rows_table(document), document["conclusion"], warnings(document), *document["notes"]]
 
 
 def growth(results: list[Result]) -> list[str]:
@@ -135,7 +144,8 @@ SECTIONS: dict[str, tuple[str, str, Callable[[list[Result]], list[str]]]] = {
         "io_uring can submit many operations at once. A single operation bypasses its ring. `--io auto` takes "
         "io_uring where the kernel grants it.", comparison),
     "allocators": (
-        "Allocators", "The allocator holds the store's memory. The rows measure the store alone.", comparison),
+        "Allocators", "`--allocator` chooses where a memtable's memory comes from. The default is `arena`.",
+        comparison),
     "engines": (
         "Storage engines",
         "The hash log keeps all keys in memory and has no order, so it can't list keys by prefix. The rows measure "
@@ -188,8 +198,7 @@ def section(name: str, published: pathlib.Path) -> list[str]:
     results: list[Result] = [result for result in found if result]
     if len(results) < len(found):
         return [f"## {heading}", f"No valid measurement is published. `Scripts/performance --only {name}` makes one."]
-    blocks: str = f", in {results[0].document['blocks']} blocks" if "blocks" in results[0].document else ""
-    return [f"## {heading}", preface, *write(results), f"Measured at {machine(results[0])}{blocks}:", sources(results)]
+    return [f"## {heading}", preface, *write(results), f"Measured at {machine(results[0])}:", sources(results)]
 
 
 def joined(blocks: list[str]) -> str:

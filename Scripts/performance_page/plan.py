@@ -16,16 +16,14 @@ class Measurement:
         return shlex.split(self.command)
 
 
-# A comparison has the blocks that a verdict needs, unless it starts servers: those take ten seconds for each side.
 PLAN: tuple[Measurement, ...] = (
     Measurement("headline", "headline", "suite main --trials 10", 80),
     Measurement("restarts", "restarts", "failover --fault rolling-restart --trials 9", 30),
-    Measurement("backends", "backends",
-                "compare backends --quick --rows '=append, write + fdatasync;64 logs;QD32, direct'", 55),
-    Measurement("allocators", "allocators", "compare allocators --quick --rows =store", 25),
-    Measurement("engines", "engines", "compare engines --quick --rows =store", 10),
-    Measurement("transports", "transports", "compare transports --quick --blocks 6 --rows '6 partitions'", 180),
-    Measurement("tls", "tls", "compare security --quick --blocks 4", 170),
+    Measurement("backends", "backends", "compare backends --quick", 290),
+    Measurement("allocators", "allocators", "compare allocators --quick", 290),
+    Measurement("engines", "engines", "compare engines --quick --rows =store", 80),
+    Measurement("transports", "transports", "compare transports --quick", 290),
+    Measurement("tls", "tls", "compare security --quick", 290),
     Measurement("growth", "growth-keys", "run kv_a --keys 30k --clients 64 --duration 3", 7),
     Measurement("growth", "growth-keys-10x", "run kv_a --keys 300k --clients 64 --duration 3", 20),
     Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 3", 7),
@@ -41,3 +39,5 @@ PLAN: tuple[Measurement, ...] = (
                 "peers io --quick --blocks 6 --rows 'direct random read QD32;fdatasync, recycled, posix'", 40),
 )
 SECTIONS: list[str] = list(dict.fromkeys(each.section for each in PLAN))
+# The sections that consist of one measurement.
+SINGLE_SECTIONS: list[str] = [name for name in SECTIONS if sum(each.section == name for each in PLAN) == 1]

@@ -11,7 +11,7 @@ Document = dict[str, Any]
 PAGES: dict[str, str] = {"run.json": "report.html", "result.json": "index.html", "peers.json": "peers.html"}
 # What the result itself may not know: the whole command, and the commit of programs that left their checkout.
 ORIGIN: str = "origin.json"
-# The share of the processors at which LoadGen's check no_steal voids a run. It applies to comparisons here too.
+# The share of the processors at which the check no_steal voids a run; for comparisons that have no checks.
 STEAL_MAX: float = 0.1
 
 
@@ -44,15 +44,18 @@ def flaws(document: Document) -> list[str]:
         found.append(f"it is not complete ({document.get('failure') or document.get('state')})")
     if document.get("environment", {}).get("build") != "release":
         found.append("it is not of a release build")
+    voiding: list[str] = [f"{check['check']}: {check['detail']}" for check in document.get("checks", [])
+                          if (check["voids_run"] or check.get("is_about_data")) and not check["passed"]]
     if document.get("schema") == "strata.run/1":
         if document.get("valid") is not True:
-            found += [f"{check['check']}: {check['detail']}" for check in document.get("checks", [])
-                      if check["voids_run"] and not check["passed"]] or ["LoadGen calls it invalid"]
+            found += voiding or ["LoadGen calls it invalid"]
     elif document.get("schema") == "strata.compare/2":
-        found += document.get("failures", [])
+        found += document.get("failures", []) + voiding
         if not document.get("is_interleaved") or not document.get("rows"):
             found.append("it has no interleaved rows")
-        if document.get("steal", 0) > STEAL_MAX:
+        elif "rule" not in document:
+            found.append("its verdicts come from an earlier rule; run LoadGen report FOLDER --judge-again")
+        if "checks" not in document and document.get("steal", 0) > STEAL_MAX:
             found.append(f"{document['steal']:.0%} of the processors went to other guests of the host")
     else:
         found.append("its schema is not known")
