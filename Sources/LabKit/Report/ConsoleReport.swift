@@ -149,8 +149,8 @@ public enum ConsoleReport {
         text += "max \(bound)\(NumberText.milliseconds(gaps.maximum)) ms   "
         text += "under \(NumberText.rate(result.offeredPerSecond)) writes/s\n"
         let counts = result.counts
-        text +=
-            "  \(result.elections) election\(result.elections == 1 ? "" : "s")   refused \(counts.error)   unknown \(counts.unknown)"
+        text += "  \(result.elections) election\(result.elections == 1 ? "" : "s")"
+        text += "   refused \(counts.error)   unknown \(counts.unknown)"
         text += "   retries \(counts.retries)"
         if let longest = result.replacements.maximum {
             let median = NumberText.milliseconds(result.replacements.median)

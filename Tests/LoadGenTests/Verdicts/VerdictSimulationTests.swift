@@ -55,8 +55,8 @@ private func percent(_ share: Double) -> String { NumberText.fixed(100 * share, 
         let wrong = share(of: equal) { $0.rows.contains(where: \.differs) }
         print(
             "\(shape.testDescription), \(equal[0].rows.count) rows, \(equal[0].blocks) blocks: 0.8 is found in "
-                + "\(percent(found)) and inside \(percent(covered)) of intervals; equal sides differ in \(percent(wrong))"
-        )
+                + "\(percent(found)) and inside \(percent(covered)) of intervals; "
+                + "equal sides differ in \(percent(wrong))")
         #expect(found >= shape.foundMin)
         #expect(covered >= 0.95)
         #expect(wrong <= 0.05)
