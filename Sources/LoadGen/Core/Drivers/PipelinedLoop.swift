@@ -49,7 +49,7 @@ struct PipelinedLoop<Workload: ClosedLoopWorkload, Wire: Pipeline>: ~Copyable {
         self.plan = plan
         self.pipelines = pipelines
         connections = ConnectionSet(
-            pipelines.map { _ in RESPConnection(requestBytesMax: Self.bufferBytes, incomingBytes: Self.bufferBytes) },
+            pipelines.map { _ in Connection(requestBytesMax: Self.bufferBytes, incomingBytes: Self.bufferBytes) },
             host: plan.host)
         unsent = Array(repeating: [], count: pipelines.count)
         begun = Array(repeating: nil, count: plan.clients.count)

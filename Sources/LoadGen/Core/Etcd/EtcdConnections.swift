@@ -52,7 +52,7 @@ final class EtcdConnections: EtcdChannel {
         addresses = (0..<count).map { endpoints[$0 % endpoints.count] }
         connections = ConnectionSet(
             addresses.map { _ in
-                RESPConnection(requestBytesMax: Self.bufferBytes, incomingBytes: Self.bufferBytes, speaksGRPC: true)
+                Connection(requestBytesMax: Self.bufferBytes, incomingBytes: Self.bufferBytes, speaksGRPC: true)
             }, host: SystemHost())
         sessions = addresses.map { _ in GRPCSession(answerBytesMax: Self.answerBytesMax) }
         calls = Array(repeating: [:], count: count)

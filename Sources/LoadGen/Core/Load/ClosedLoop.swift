@@ -138,7 +138,7 @@ package struct ClosedLoop<Workload: ClosedLoopWorkload>: ~Copyable {
         outcome = ClosedLoopOutcome(workload: workload)
         clients = plan.clients.map { Client(endpoint: $0 % plan.endpoints.count) }
         connections = ConnectionSet(
-            plan.clients.map { _ in RESPConnection(requestBytesMax: workload.requestBytesMax) }, host: plan.host)
+            plan.clients.map { _ in Connection(requestBytesMax: workload.requestBytesMax) }, host: plan.host)
     }
 
     private mutating func run() throws(LoadGenError) {

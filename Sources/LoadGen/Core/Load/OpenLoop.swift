@@ -178,7 +178,7 @@ struct OpenLoop: ~Copyable {
         idle = plan.endpoints.map { _ in [] }
         let requestBytes = KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes
         connections = ConnectionSet(
-            (0..<count).map { _ in RESPConnection(requestBytesMax: requestBytes, incomingBytes: 512) }, host: plan.host)
+            (0..<count).map { _ in Connection(requestBytesMax: requestBytes, incomingBytes: 512) }, host: plan.host)
     }
 
     private mutating func run() throws(LoadGenError) {

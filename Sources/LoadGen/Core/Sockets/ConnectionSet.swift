@@ -14,17 +14,17 @@ struct ConnectionSet: ~Copyable {
         case broken(refusal: String?)
     }
 
-    private let connections: [RESPConnection]
+    private let connections: [Connection]
     private let poller: Poller
     private let host: any LoopHost
 
-    init(_ connections: [RESPConnection], host: any LoopHost) {
+    init(_ connections: [Connection], host: any LoopHost) {
         self.connections = connections
         self.host = host
         poller = Poller(slots: connections.count)
     }
 
-    subscript(slot: Int) -> RESPConnection { connections[slot] }
+    subscript(slot: Int) -> Connection { connections[slot] }
 
     /// Begins to connect. False when that failed at once.
     func connect(_ slot: Int, to address: SocketAddress) -> Bool {

@@ -6,7 +6,7 @@ import NIOSSL
 import StrataClient
 
 /// Owned by one event loop thread; not for sharing.
-final class RESPConnection {
+final class Connection {
     enum State {
         case closed, connecting, open
     }
@@ -198,7 +198,7 @@ final class RESPConnection {
         if incomingStart > 0 {
             incoming.baseAddress!.copyMemory(from: incoming.baseAddress! + incomingStart, byteCount: unread)
         } else {
-            precondition(incoming.count < RESPConnection.incomingBytesMax, "the parser bounds a reply below the buffer")
+            precondition(incoming.count < Connection.incomingBytesMax, "the parser bounds a reply below the buffer")
             let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: incoming.count * 2, alignment: 16)
             larger.baseAddress!.copyMemory(from: incoming.baseAddress!, byteCount: unread)
             incoming.deallocate()
