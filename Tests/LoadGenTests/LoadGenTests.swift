@@ -82,9 +82,12 @@ import Testing
 
     @Test func everyOptionTakesOneDash() throws {
         let help = LoadGenCommand.helpMessage(for: SuiteCommand.self)
-        let words = help.split { " \n,<>[]()".contains($0) }.filter { $0.hasPrefix("--") }.map(String.init)
-        #expect(words.contains("--security"))
-        let options = words.map { $0 + "=1" }
+        // An option's entry begins in the third column. The prose around it also names options of other programs.
+        let listed = Set(help.matches(of: /\n  (?:-\w, )?--([\w-]+)/).map { String($0.1) })
+        let suite = DeclaredCommand(SuiteCommand.self)
+        let declared = suite.optionNames.union(suite.flagNames)
+        #expect(listed.isSuperset(of: ["security", "quick", "help"]) && declared.isSuperset(of: listed))
+        let options = declared.sorted().map { "--\($0)=1" }
         #expect(SingleDash.normalise(options.map { String($0.dropFirst()) }, for: LoadGenCommand.self) == options)
         let arguments = SingleDash.normalise(["-quick", "-seed=3", "-name", "-x"], for: LoadGenCommand.self)
         #expect(arguments == ["--quick", "--seed=3", "--name", "-x"])
