@@ -23,9 +23,15 @@ package enum TypedOption {
         return try fitted(bytes >> 20, text)
     }
 
-    /// Parses `0.5` or `20k` as operations per second.
+    /// Parses `0.5`, `20_000` or `1.5k` as operations per second, with or without `/s`.
     package static func rate(_ text: String) throws -> Double {
-        try Double(text) ?? Double(TypedValue.count(text))
+        var word = TypedValue.trimmed(text).lowercased()
+        if word.hasSuffix("/s") { word.removeLast(2) }
+        // `10.000` may mean ten thousand. `125.125` stays a fraction, because programs pass such shares of a rate.
+        if word.wholeMatch(of: /[1-9][0-9]{0,2}\.[0-9]{2}0/) != nil { throw TypedValue.ambiguousPoint(in: text) }
+        let scale: Double = word.hasSuffix("k") ? 1e3 : word.hasSuffix("m") ? 1e6 : 1
+        if let number = Double(word.dropLast(scale > 1 ? 1 : 0)) { return number * scale }
+        return try Double(TypedValue.count(word))
     }
 
     /// Parses `0.5` or `500ms` as seconds.

@@ -43,13 +43,45 @@ import Testing
     }
 
     @Test(arguments: [
-        "", "p99", "p99<", "p99<10", "p98<1ms", "p99>1ms", "errors<1", "rate<5", "p99<1ms,,max<1s", "p99<-1ms",
+        "", "p99", "p99<", "p99<10", "p0<1ms", "p101<1ms", "p999<1ms", "p9.9.9<1ms", "p(95<1ms", "avg>1ms",
+        "rate>10.000", "p99>1ms", "errors<1", "rate<5", "p99<1ms,,max<1s", "p99<-1ms",
     ])
     func otherTextsAreRefused(text: String) {
         #expect(throws: LabError.self) { try Objective(parsing: text) }
     }
 
+    @Test(arguments: [
+        ("p95", 2.0), ("p(95)", 2), ("p98.4", 2), ("p98.7", 8), ("p99.5", 50), ("p100", 50), ("med", 2), ("avg", 2.3),
+    ])
+    func anyStatisticIsJudged(name: String, milliseconds: Double) throws {
+        #expect(try Objective(parsing: "\(name)<\(milliseconds * 1.01)ms").misses(of: Self.point()).isEmpty)
+        #expect(try Objective(parsing: "\(name)<\(milliseconds * 0.99)ms").misses(of: Self.point()).count == 1)
+    }
+
+    @Test func anOlderRunIsJudgedByItsNextHigherPercentile() throws {
+        var point = Self.point()
+        point.response.histogram = nil
+        #expect(try Objective(parsing: "p95<7ms").misses(of: point).count == 1)
+        #expect(try Objective(parsing: "p95<9ms").misses(of: point).isEmpty)
+    }
+
+    @Test(arguments: ["p99<1s", "avg<1s", "max<1s"]) func aLatencyWithoutSamplesIsAMiss(text: String) throws {
+        var point = Self.point()
+        point.response = LatencySummary(LatencyHistogram())
+        #expect(try Objective(parsing: text).misses(of: point) == ["\(text): no latency was measured"])
+    }
+
+    @Test func ratesAreReadAsTyped() {
+        let rates: [String: Double?] = [
+            "20_000": 20_000, "20K/s": 20_000, "1.5m": 1.5e6, " 20 k": 20_000, "1e4": 1e4, "10.0": 10,
+            "3333.3333333333335": 10_000 / 3, "125.125": 125.125, "0.500": 0.5, "10.000": nil, "12.500": nil,
+            "10,000": nil, "0": nil, "-5": nil, "inf": nil, "nan": nil, "k": nil, "": nil,
+        ]
+        for (text, rate) in rates { #expect(Objective.rate(text) == rate, "\(text)") }
+    }
+
     @Test func theLongestTimeIsKnown() throws {
+        #expect(try Objective(parsing: "avg<2s,rate>5").responseSecondsMax == 2)
         #expect(try Objective(parsing: "p50<5ms,p99<1.5s,errors<1%").responseSecondsMax == 1.5)
         #expect(try Objective(parsing: "errors<1%").responseSecondsMax == nil)
     }

@@ -1,4 +1,5 @@
 // What a user demands of a run, as text: `p99<10ms,errors<0.1%`. The same language serves --slo and --threshold.
+import UserInput
 
 /// Conditions that must all hold.
 public struct Objective: Hashable, Sendable, CustomStringConvertible {
@@ -6,6 +7,8 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
     enum Quantity: Hashable, Sendable {
         /// A quantile of the response time; 1 is the maximum.
         case response(quantile: Double)
+        /// The mean of the response time.
+        case mean
         /// Operations without success, as a share of all.
         case errors
         /// Operations done in a second.
@@ -20,22 +23,26 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
 
         /// Whether a response time may equal the limit. Errors and rates always may.
         var allowsEqual: Bool { text.contains("=") }
+
+        /// Describes how a statistic of `response` misses the limit; nil if it keeps it.
+        func miss(seconds: Double, of response: LatencySummary) -> String? {
+            guard response.count > 0 else { return "\(text): no latency was measured" }
+            return seconds < limit || (allowsEqual && seconds == limit)
+                ? nil : "\(text): found \(NumberText.milliseconds(seconds)) ms"
+        }
     }
 
     let conditions: [Condition]
     /// The original text, without white space.
     public let description: String
 
-    private static let quantiles: [String: Double] = [
-        "p50": 0.5, "p90": 0.9, "p99": 0.99, "p99.9": 0.999, "p99.99": 0.9999, "max": 1,
-    ]
     private static let timeUnits: [(name: String, seconds: Double)] = [
         ("µs", 1e-6), ("us", 1e-6), ("ms", 1e-3), ("s", 1),
     ]
 
     /// Parses an objective such as `p99<10ms,errors<0.1%`.
-    /// - Parameter text: conditions separated by commas: `p50`, `p90`, `p99`, `p99.9`, `p99.99` or `max` below a time
-    ///   with its unit, `errors` below a percentage, `rate` above operations per second, with `k` or `m`.
+    /// - Parameter text: conditions separated by commas: a percentile such as `p95` or `p99.5`, `avg`, `med` or `max`
+    ///   below a time with its unit, `errors` below a percentage, `rate` above operations per second, with `k` or `m`.
     /// - Throws: ``LabError`` naming the condition that can't be parsed.
     public init(parsing text: String) throws(LabError) {
         let text = String(text.filter { !$0.isWhitespace })
@@ -44,8 +51,8 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             guard let condition = Self.condition(part.lowercased()) else {
                 throw LabError(
-                    "'\(part)' is not a condition; write for example p99<10ms, max<1s, errors<0.1% or rate>20k, and "
-                        + "separate several by commas")
+                    "'\(part)' is not a condition; write for example p99.5<10ms, avg<2ms, max<1s, errors<0.1% or "
+                        + "rate>20k, and separate several by commas")
             }
             conditions.append(condition)
         }
@@ -70,14 +77,29 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
                 guard value.last == "%" else { return nil }
                 limit = Double(value.dropLast()).map { $0 / 100 }
             } else {
-                guard let quantile = quantiles[name] else { return nil }
-                quantity = .response(quantile: quantile)
+                guard let statistic = statistic(name) else { return nil }
+                quantity = statistic
                 // The histogram can't distinguish longer times.
                 limit = seconds(value).flatMap { $0 * 1e9 <= Double(LatencyHistogram.trackedNanosecondsMax) ? $0 : nil }
             }
         }
         guard let limit, limit.isFinite, limit >= 0 else { return nil }
         return Condition(text: text, quantity: quantity, limit: limit)
+    }
+
+    /// Parses the name of a statistic of the response time. k6 writes a percentile as `p(95)`.
+    private static func statistic(_ name: String) -> Quantity? {
+        switch name {
+        case "avg", "mean": return .mean
+        case "med", "median": return .response(quantile: 0.5)
+        case "max": return .response(quantile: 1)
+        default:
+            // The exponent gives exactly 0.999 for p99.9, which a division by 100 does not.
+            guard let percent = name.wholeMatch(of: /p([0-9.]+)|p\(([0-9.]+)\)/).flatMap({ $0.1 ?? $0.2 }),
+                let quantile = Double(percent + "e-2"), quantile > 0, quantile <= 1
+            else { return nil }
+            return .response(quantile: quantile)
+        }
     }
 
     private static func seconds(_ text: Substring) -> Double? {
@@ -87,35 +109,27 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
         return nil
     }
 
-    /// Parses a rate such as `500`, `20k` or `1.5m`, with or without `/s`.
+    /// Parses a rate such as `500`, `20_000`, `20k` or `1.5m`, with or without `/s`. It must be above zero.
     public static func rate(_ text: some StringProtocol) -> Double? {
-        var text = text.lowercased()
-        if text.hasSuffix("/s") { text.removeLast(2) }
-        var scale = 1.0
-        if text.hasSuffix("k") { scale = 1e3 }
-        if text.hasSuffix("m") { scale = 1e6 }
-        if scale > 1 { text.removeLast() }
-        guard let value = Double(text), value.isFinite, value > 0 else { return nil }
-        return value * scale
+        guard let value = try? TypedOption.rate(String(text)), value.isFinite, value > 0 else { return nil }
+        return value
     }
 
     /// The longest response time that any condition allows, in seconds.
     public var responseSecondsMax: Double? {
-        conditions.compactMap { condition in
-            if case .response = condition.quantity { condition.limit } else { nil }
-        }.max()
+        conditions.filter { $0.quantity != .errors && $0.quantity != .rate }.map(\.limit).max()
     }
 
     /// Describes each condition that the point misses.
     ///
-    /// A quantile with fewer than ten values beyond it is replaced by the maximum, which is never lower.
+    /// A quantile with fewer than ten values beyond it is replaced by the maximum, which is never lower. A condition
+    /// on the response time is missed if no time was measured.
     public func misses(of point: RatePoint) -> [String] {
         conditions.compactMap { condition in
             switch condition.quantity {
             case .response(let quantile):
-                let found = point.response.value(at: quantile) ?? point.response.maximum
-                return found < condition.limit || (condition.allowsEqual && found == condition.limit)
-                    ? nil : "\(condition.text): found \(NumberText.milliseconds(found)) ms"
+                return condition.miss(seconds: point.response.upperBound(at: quantile), of: point.response)
+            case .mean: return condition.miss(seconds: point.response.mean, of: point.response)
             case .errors:
                 let counts = point.counts
                 let failed = Double(counts.error + counts.unknown)
