@@ -48,12 +48,14 @@ import Testing
         #expect(plan.rowSeconds == SuitePlan(.quick, seed: 1, command: []).rowSeconds)
     }
 
-    @Test func whatIsDeliveredLateIsWaitedForBeforeItIsGivenUp() throws {
-        let ingest = IngestPlan(
-            endpoints: [], topic: "events", partitions: 4, recordsPerBatch: 500, warmupSeconds: 0, windowSeconds: 1,
-            seed: 1, timestamp: 0)
-        let plan = try RatePlan.single(.deliver, 100_000, of: ingest)
-        #expect(plan.workload == .deliver && plan.recordsPerBatch == 500 && plan.giveUpSeconds == 4)
+    @Test func anOperationIsGivenUpOnlyAfterItHasMissedEveryThreshold() throws {
+        func giveUpSeconds(_ words: [String]) throws -> Double? {
+            var plan = SuitePlan(.quick, seed: 1, command: [])
+            try WorkloadOptions.parse(["deliver"] + words).adjust(&plan, LabOptions.parse([]))
+            return plan.workload?.giveUpSeconds
+        }
+        #expect(try giveUpSeconds([]) == LoopPlan.giveUpSecondsUsual)
+        #expect(try giveUpSeconds(["--threshold", "p50<1ms", "--threshold", "max<30s"]) == 31)
     }
 
     @Test(arguments: [
@@ -86,7 +88,8 @@ import Testing
         let listed = Set(help.matches(of: /\n  (?:-\w, )?--([\w-]+)/).map { String($0.1) })
         let suite = DeclaredCommand(SuiteCommand.self)
         let declared = suite.optionNames.union(suite.flagNames)
-        #expect(listed.isSuperset(of: ["security", "quick", "help"]) && declared.isSuperset(of: listed))
+        #expect(listed.isSuperset(of: ["security", "quick", "help"]))
+        #expect(listed.subtracting(declared) == ["version"], "which the root declares")
         let options = declared.sorted().map { "--\($0)=1" }
         #expect(SingleDash.normalise(options.map { String($0.dropFirst()) }, for: LoadGenCommand.self) == options)
         let arguments = SingleDash.normalise(["-quick", "-seed=3", "-name", "-x"], for: LoadGenCommand.self)
@@ -169,6 +172,12 @@ import Testing
         #expect(throws: LoadGenError.self) {
             _ = try ChildProcess(executable: "/nonexistent", arguments: [], logPath: "/nonexistent/log")
         }
+    }
+
+    @Test func theSecondSignalOfTimeoutIsNoSecondRequest() {
+        #expect(SignalThread.isEcho(code: Int32(SI_USER), secondsAfterFirst: 0.001))
+        #expect(!SignalThread.isEcho(code: Int32(SI_USER), secondsAfterFirst: 2))
+        #expect(!SignalThread.isEcho(code: Int32(SI_KERNEL), secondsAfterFirst: 0.001))
     }
 
     @Test func lostDataDecidesTheExitStatus() {

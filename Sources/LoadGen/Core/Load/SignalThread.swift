@@ -1,10 +1,20 @@
 // Handles SIGINT, SIGTERM and SIGHUP. The first signal ends the run cleanly (partial results are kept, children are
-// stopped); the second exits at once. One thread calls sigwait, so no code runs in a signal handler.
+// stopped); the second exits at once. One thread waits for them, so no code runs in a signal handler.
 import Base
 import Glibc
 
 package enum SignalThread {
     private static let isRunning: Void = begin()
+
+    /// How long after the first signal a program's further signals belong to the same request.
+    private static let echoSecondsMax: Double = 1
+
+    /// Whether a later signal only repeats the first: `timeout` signals the process and then its group. A key press
+    /// never does, because the kernel sends its signal.
+    /// - Parameter code: the signal's `si_code`.
+    static func isEcho(code: Int32, secondsAfterFirst: Double) -> Bool {
+        code == Int32(SI_USER) && secondsAfterFirst < echoSecondsMax
+    }
 
     /// Call it on the main thread, the first time before any other thread is started; later calls do nothing.
     package static func start() { isRunning }
@@ -18,15 +28,17 @@ package enum SignalThread {
         let waited = set
         WorkerThread(name: "signals") {
             var set = waited
-            var number: Int32 = 0
+            var info = siginfo_t()
+            while sigwaitinfo(&set, &info) < 0 {}
+            let first = MonotonicClock.now()
+            Interruption.request()
+            StandardError.write("\ninterrupted: ending the run, results so far are kept (again: stop at once)\n")
             while true {
-                guard sigwait(&set, &number) == 0 else { continue }
-                if Interruption.isRequested {
-                    ChildProcess.killAll()
-                    _exit(ExitStatus.interrupted.rawValue)
-                }
-                Interruption.request()
-                StandardError.write("\ninterrupted: ending the run, results so far are kept (again: stop at once)\n")
+                guard sigwaitinfo(&set, &info) >= 0 else { continue }
+                let seconds = MonotonicClock.seconds(from: first, to: MonotonicClock.now())
+                if isEcho(code: info.si_code, secondsAfterFirst: seconds) { continue }
+                ChildProcess.killAll()
+                _exit(ExitStatus.interrupted.rawValue)
             }
         }
     }
