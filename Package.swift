@@ -213,13 +213,14 @@ let package = Package(
             name: "LabKit", dependencies: ["Base", "BuildInfo", "Telemetry", "UserInput", histogram],
             path: "Sources/LabKit", swiftSettings: settings),
         .target(name: "UserInput", swiftSettings: settings),
+        .target(name: "DocumentInput", dependencies: [yaml], swiftSettings: settings),
         .target(name: "CommandOptions", dependencies: [arguments], swiftSettings: settings),
 
         part(
             "ServerConfig", in: "Server/Configuration",
             [
-                "Base", "BuildInfo", "Cluster", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft", "Storage",
-                "StrataNode", "Telemetry", "UserInput", arguments, configuration, logging, yaml,
+                "Base", "BuildInfo", "Cluster", "DocumentInput", "FaultyIO", "FileIO", "IOBackend", "Memory", "Raft",
+                "Storage", "StrataNode", "Telemetry", "UserInput", arguments, configuration, logging,
             ] + nio),
         part(
             "FrontEndKit", in: "Server/FrontEnd",
@@ -270,8 +271,8 @@ let package = Package(
         part(
             "HTTPFrontEnd", in: "Server/HTTP",
             [
-                "AccessControl", "Base", "Cluster", "EtcdFrontEnd", "FrontEndKit", "KeyValue", "Raft", "ServerConfig",
-                "StrataNode", "UserInput", http1, hummingbird, lifecycle, logging,
+                "AccessControl", "Base", "Cluster", "DocumentInput", "EtcdFrontEnd", "FrontEndKit", "KeyValue", "Raft",
+                "ServerConfig", "StrataNode", "UserInput", http1, hummingbird, lifecycle, logging,
             ] + nio),
         part(
             "WebConsole", in: "Server/Console",
@@ -283,9 +284,9 @@ let package = Package(
         part(
             "ServerCommands", in: "Server/Commands",
             [
-                "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "FileIO",
-                "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog", "ServerConfig", "Storage",
-                "StrataClient", "StrataNode", "UserInput", arguments, http1, signals,
+                "AccessControl", "Base", "Broker", "Cluster", "CommandOptions", "ConsumerGroups", "DocumentInput",
+                "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "Raft", "SegmentedLog", "ServerConfig",
+                "Storage", "StrataClient", "StrataNode", "UserInput", arguments, http1, signals,
             ] + nio + httpClient + tls),
         part(
             "ServerProgram", in: "Server/Program",
@@ -428,7 +429,7 @@ let package = Package(
                 "KeyValue", "PeerNetworking", "PosixIO", "RESPFrontEnd", "Raft", "Records", "SegmentedLog",
                 "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime", "SimulatedIO", "Storage",
                 "SteppedNodes", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "TestSupport", "UserInput",
-                "EtcdFrontEnd", "WebConsole",
+                "DocumentInput", "EtcdFrontEnd", "WebConsole",
                 arguments, configuration, embeddedNIO, http1, hummingbird, lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests("ClientTests", ["StrataClient", "StrataProtocol", "Records", "TestSupport", "UserInput"] + grpc + nio),
@@ -483,10 +484,10 @@ if Context.environment["FUZZER"] != nil {
         .executableTarget(
             name: "ParserFuzz",
             dependencies: [
-                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "EtcdFrontEnd", "FileIO", "FrontEndKit",
-                "GRPCFrontEnd", "HTTPFrontEnd", "KafkaProtocol", "KeyValue", "Memory", "PeerNetworking", "RESPFrontEnd",
-                "Raft", "Records", "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage", "StrataNode",
-                "StrataProtocol", "TestSupport", embeddedNIO, logging,
+                "AccessControl", "Base", "Broker", "CEngine", "Cluster", "DocumentInput", "EtcdFrontEnd", "FileIO",
+                "FrontEndKit", "GRPCFrontEnd", "HTTPFrontEnd", "KafkaProtocol", "KeyValue", "Memory", "PeerNetworking",
+                "RESPFrontEnd", "Raft", "Records", "SegmentedLog", "ServerConfig", "SimulatedIO", "Storage",
+                "StrataNode", "StrataProtocol", "TestSupport", embeddedNIO, logging,
             ] + grpc + nio, path: "Tests/Fuzz", swiftSettings: settings))
 }
 

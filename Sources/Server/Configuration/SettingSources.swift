@@ -1,6 +1,7 @@
 // Reads settings from the environment and the configuration file, and validates them before anything starts. An unknown
 // name is refused with a suggestion. Each source yields one string for each setting that it has.
 import Configuration
+import DocumentInput
 import Foundation
 import UserInput
 

@@ -1,5 +1,6 @@
 // Strict reading of a request's JSON body, by field name and type. An unknown field is refused, never skipped: an
 // ignored `ttl` would silently create a key that never expires.
+import DocumentInput
 import Foundation
 package import FrontEndKit
 import HTTPTypes
@@ -7,7 +8,6 @@ package import Hummingbird
 import KeyValue
 import Logging
 package import NIOCore
-import ServerConfig
 import UserInput
 
 /// The context of a request: its channel and its caller.

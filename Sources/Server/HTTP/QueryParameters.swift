@@ -1,8 +1,8 @@
 // The parameters of a URL's query, as bytes, because a key may hold any byte (`%FF`). Percent escapes are decoded and
 // `+` is a space, as in HTML forms and Go servers (the WHATWG URL standard's urlencoded parser). A broken escape is an
 // error.
+import DocumentInput
 import FrontEndKit
-import ServerConfig
 
 /// The decoded query of one request.
 package struct QueryParameters {

@@ -8,6 +8,7 @@ import Logging
 import SuiteTraits
 import Testing
 
+@testable import DocumentInput
 @testable import ServerCommands
 @testable import ServerConfig
 

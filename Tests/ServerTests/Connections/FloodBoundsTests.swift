@@ -6,10 +6,10 @@ import NIOHTTP1
 import SuiteTraits
 import Testing
 
+@testable import DocumentInput
 @testable import FrontEndKit
 @testable import GRPCFrontEnd
 @testable import HTTPFrontEnd
-@testable import ServerConfig
 
 @Suite(.shared) struct FloodBoundsTests {
     private func stranger(_ id: UInt64) -> AcceptedConnection {

@@ -3,7 +3,7 @@ import Foundation
 import SuiteTraits
 import Testing
 
-@testable import ServerConfig
+@testable import DocumentInput
 
 @Suite(.shared) struct JSONReaderTests {
     private func read(_ text: String) throws(JSONFailure) -> JSONValue { try JSONReader.read(Array(text.utf8)) }

@@ -1,5 +1,6 @@
 // The JSON objects that the routes below `/v1` answer with, and how the commands print them.
 import Base
+import DocumentInput
 import FrontEndKit
 import NIOCore
 import ServerConfig

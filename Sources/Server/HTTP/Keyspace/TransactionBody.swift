@@ -1,6 +1,6 @@
 // Reads the JSON of `POST /v1/txn`. Docs/HTTP.md describes it.
+import DocumentInput
 import KeyValue
-import ServerConfig
 import UserInput
 
 /// The body of a transaction.

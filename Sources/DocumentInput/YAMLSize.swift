@@ -3,9 +3,9 @@
 import CYaml
 
 /// The size of a YAML node with all its aliases expanded.
-struct YAMLSize {
+package struct YAMLSize {
     /// The most keys and values in one file: a few aliases can expand to billions.
-    static let valuesMax: Int = 10_000
+    package static let valuesMax: Int = 10_000
     /// The most bytes of all keys and values.
     static let bytesMax: Int = 4 * 1024 * 1024
     /// The deepest nesting of mappings and lists.

@@ -1,13 +1,13 @@
-// Reads a configuration file as YAML and finds the line of each key. Almost all JSON is YAML, so this serves both
+// Reads a file of settings as YAML and finds the line of each key. Almost all JSON is YAML, so this serves both
 // formats. Values get JSON's types only: unlike in YAML 1.1, `on` and `0640` stay as they were written.
 import Yams
 
-/// A configuration file with the places of its keys.
-struct YAMLDocument {
+/// A file with the places of its keys.
+package struct YAMLDocument {
     private let root: Node?
 
     /// - Throws: `JSONFailure` with the position of the syntax error, or of the value that exceeds ``YAMLSize``.
-    init(_ text: String) throws(JSONFailure) {
+    package init(_ text: String) throws(JSONFailure) {
         try YAMLSize.check(text)
         do {
             root = try Yams.compose(yaml: text, .basic)
@@ -19,12 +19,12 @@ struct YAMLDocument {
     }
 
     /// The document in the types of JSON; null when it is empty.
-    func value() throws(JSONFailure) -> JSONValue {
+    package func value() throws(JSONFailure) -> JSONValue {
         try root.map { node throws(JSONFailure) in try Self.value(of: node, depth: 0) } ?? .null
     }
 
     /// Returns the 1-based line of a key, or of its nearest existing parent.
-    func line(of path: [String]) -> Int? {
+    package func line(of path: [String]) -> Int? {
         var (node, line) = (root, root?.mark?.line)
         for name in path {
             guard case .mapping(let mapping) = node,

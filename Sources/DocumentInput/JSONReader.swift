@@ -14,7 +14,7 @@ package struct JSONFailure: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// What is wrong there.
-    var what: String
+    package var what: String
     package var line: Int
     /// Bytes into the line, from 1.
     var column: Int
