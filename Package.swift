@@ -331,8 +331,8 @@ let package = Package(
         part(
             "LoadGenCommands", in: "LoadGen/Commands",
             [
-                "Base", "CommandOptions", "LabCluster", "LabComparison", "LabKit", "LabScenarios", "LoadCore",
-                "StorageLab", "UserInput", arguments,
+                "Base", "CommandOptions", "DocumentInput", "LabCluster", "LabComparison", "LabKit", "LabScenarios",
+                "LoadCore", "StorageLab", "UserInput", arguments,
             ]),
         .executableTarget(
             name: "LoadGen", dependencies: ["LoadGenCommands"], path: "Sources/LoadGen/Main", swiftSettings: settings),

@@ -23,10 +23,14 @@ package struct YAMLDocument {
         try root.map { node throws(JSONFailure) in try Self.value(of: node, depth: 0) } ?? .null
     }
 
-    /// Returns the 1-based line of a key, or of its nearest existing parent.
+    /// Returns the 1-based line of a key, or of its nearest existing parent. In a list, a name is an item's index.
     package func line(of path: [String]) -> Int? {
         var (node, line) = (root, root?.mark?.line)
         for name in path {
+            if case .sequence(let items) = node, let index = Int(name), items.indices.contains(index) {
+                (node, line) = (items[index], items[index].mark?.line ?? line)
+                continue
+            }
             guard case .mapping(let mapping) = node,
                 let entry = mapping.first(where: { $0.key.scalar?.string == name })
             else { break }

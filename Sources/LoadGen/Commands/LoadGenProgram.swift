@@ -21,36 +21,39 @@ package enum LoadGenProgram {
     }
 
     private static func run(_ arguments: [String]) -> ExitStatus {
+        var line: ExpandedLine?
+        do throws(LoadGenError) {
+            let expanded = try ExpandedLine(arguments)
+            line = expanded
+            return try run(expanded)
+        } catch {
+            let located = error.exitCode == .usage ? line?.located(error.description) : nil
+            StandardError.write("\(ProgramName.loadGen): \(located ?? error.description)\n")
+            return error.exitCode
+        }
+    }
+
+    private static func run(_ line: ExpandedLine) throws(LoadGenError) -> ExitStatus {
         let command: any ParsableCommand
         do {
-            command = try LoadGenCommand.parseAsRoot(StorageCommand.normalise(arguments))
+            command = try LoadGenCommand.parseAsRoot(StorageCommand.normalise(line.words))
         } catch {
             let text = LoadGenCommand.fullMessage(for: error) + "\n"
-            guard LoadGenCommand.exitCode(for: error) == .success else {
-                StandardError.write(text)
-                return .usage
+            guard LoadGenCommand.exitCode(for: error) != .success else {
+                StandardOutput.write(text)
+                return .success
             }
-            StandardOutput.write(text)
-            return .success
+            let message = LoadGenCommand.message(for: error)
+            if line.located(message) != nil { throw .usage(message) }
+            StandardError.write(text)
+            return .usage
         }
-        if let direct = command as? any DirectCommand {
-            return attempt { () throws(LoadGenError) in try direct.execute(arguments) }
-        }
+        if let direct = command as? any DirectCommand { return try direct.execute(line.words) }
         guard let lab = command as? any LabCommand else {
             StandardOutput.write(help(command) + "\n")
             return .success
         }
-        return attempt { () throws(LoadGenError) in try LabRun.run(lab, arguments: arguments) }
-    }
-
-    /// Runs `work`. Prints a thrown error and returns its exit status.
-    private static func attempt(_ work: () throws(LoadGenError) -> ExitStatus) -> ExitStatus {
-        do throws(LoadGenError) {
-            return try work()
-        } catch {
-            StandardError.write("\(ProgramName.loadGen): \(error)\n")
-            return error.exitCode
-        }
+        return try LabRun.run(lab, arguments: line.words)
     }
 
     /// Returns the help text. ArgumentParser parses `--help` as a command whose `run()` throws that text.

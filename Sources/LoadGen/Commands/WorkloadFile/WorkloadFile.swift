@@ -1,0 +1,152 @@
+// A workload as a YAML file: the name of a workload, and the options that describe its load. The file only yields
+// words of a command line. The commands parse and check those, so a file can't mean anything else than the options do.
+import CommandOptions
+import DocumentInput
+import LabKit
+import LabScenarios
+import LoadCore
+import UserInput
+
+/// The content of a workload file. Docs/Workloads.md describes the format.
+struct WorkloadFile {
+    /// A value of an option, and where the file has it.
+    struct Entry: Hashable {
+        var key: String
+        var value: String
+        var line: Int
+
+        var word: String { key == WorkloadFile.workloadKey ? value : "--\(key)=\(value)" }
+    }
+
+    /// None names an address, a path, a program or a server's flag: a file from a stranger must be safe to run.
+    static let keys: [String] = [
+        workloadKey, "name", "protocol", "clients", "connections", "rate", "duration", "warmup", "seed", "threshold",
+        "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",
+        "topic-setting", "record-size", "record-keys", "batch", "compression", "acks", "readers", "slo", "rates",
+    ]
+    private static let workloadKey: String = "workload"
+    private static let bytesMax: Int = 1 << 20
+    private static let example: String = "write for example 'workload: kv_a', and 'clients: 16' in the next line"
+
+    private let path: String
+    /// The workload comes first.
+    private(set) var entries: [Entry] = []
+
+    /// - Throws: a usage error that begins with the path and, if the file could be read, the line.
+    init(path: String) throws(LoadGenError) {
+        self.path = path
+        let bytes: [UInt8]
+        do throws(InputError) {
+            bytes = try TextFile.read(path, bytesMax: Self.bytesMax)
+        } catch {
+            throw .usage(error.description)
+        }
+        let document: YAMLDocument
+        let root: JSONValue
+        do throws(JSONFailure) {
+            document = try YAMLDocument(PastedYAML.cleaned(String(decoding: bytes, as: UTF8.self)))
+            root = try document.value()
+        } catch {
+            throw failure("this can't be read as YAML: \(error.what)", at: error.line)
+        }
+        guard case .object(let fields) = root else {
+            let found = root == .null ? "is empty" : "holds \(root.kind), not keys with values"
+            throw failure("the file \(found); \(Self.example)", at: document.line(of: []) ?? 1)
+        }
+        for field in fields { try add(field, of: document) }
+        guard let index = entries.firstIndex(where: { $0.key == Self.workloadKey }) else {
+            throw failure("the key 'workload' is missing; \(Self.example)", at: document.line(of: []) ?? 1)
+        }
+        entries.insert(entries.remove(at: index), at: 0)
+    }
+
+    /// Leaves out the options that the command line gives.
+    mutating func remove(options: Set<String>) {
+        entries.removeAll { $0.key != Self.workloadKey && options.contains($0.key) }
+    }
+
+    /// Puts the file and the line before a usage error that names one of the file's options. Returns nil for any other.
+    func located(_ message: String) -> String? {
+        for mention in message.matches(of: /--([a-z][a-z-]*)/) {
+            let named = entries.filter { $0.key == mention.1 }
+            guard let entry = named.first(where: { message.contains($0.value) }) ?? named.first else { continue }
+            return failure(message, at: entry.line).description
+        }
+        return nil
+    }
+
+    private mutating func add(_ field: JSONValue.Field, of document: YAMLDocument) throws(LoadGenError) {
+        func line(_ below: String...) -> Int { document.line(of: [field.name] + below) ?? 1 }
+        let key = try key(field.name, at: line())
+        var items: [Entry] = []
+        switch (key, field.value) {
+        case ("mix", .object(let pairs)), ("topic-setting", .object(let pairs)):
+            for pair in pairs {
+                var item = try entry(key, pair.value, at: line(pair.name))
+                item.value = pair.name + "=" + item.value
+                items.append(item)
+            }
+        case ("threshold", .array(let values)), ("topic-setting", .array(let values)), ("rates", .array(let values)):
+            for (index, value) in values.enumerated() { items.append(try entry(key, value, at: line("\(index)"))) }
+        default: items = [try entry(key, field.value, at: line())]
+        }
+        guard !items.isEmpty else { throw failure("'\(key)' is empty; give a value or leave it out", at: line()) }
+        if key == "mix" || key == "rates" {
+            items = [Entry(key: key, value: items.map(\.value).joined(separator: ","), line: line())]
+        }
+        for item in items { try check(item) }
+        entries += items
+    }
+
+    /// Returns the one of ``keys`` that `name` means.
+    private func key(_ name: String, at line: Int) throws(LoadGenError) -> String {
+        guard let key = TypedValue.choice(name, among: Self.keys) else {
+            let run = DeclaredCommand(RunCommand.self)
+            let word = TypedValue.word(name)
+            let reason =
+                run.optionNames.contains(word) || run.flagNames.contains(word)
+                ? "does not describe a load; give --\(word) on the command line"
+                : "is not a known key; " + NearestName.hint(word, in: Self.keys)
+            throw failure("\(TypedValue.quoted(name)) \(reason)", at: line)
+        }
+        if let earlier = entries.first(where: { $0.key == key }) {
+            throw failure("'\(key)' is in line \(earlier.line) already; give it once", at: line)
+        }
+        return key
+    }
+
+    private func entry(_ key: String, _ value: JSONValue, at line: Int) throws(LoadGenError) -> Entry {
+        var text: String
+        switch value {
+        case .null: text = ""
+        case .bool(let flag): text = "\(flag)"
+        case .number(let digits): text = digits
+        case .string(let bytes): text = TypedValue.trimmed(String(decoding: bytes, as: UTF8.self))
+        case .array, .object: throw failure("'\(key)' has \(value.kind) where it takes one value", at: line)
+        }
+        guard !text.isEmpty else { throw failure("'\(key)' is empty; give a value or leave it out", at: line) }
+        guard !text.contains("\u{fffd}") else { throw failure("this line is not UTF-8; convert the file", at: line) }
+        guard !text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control }) else {
+            throw failure("'\(key)' is \(TypedValue.quoted(text)); write one line without control characters", at: line)
+        }
+        // Some keyboards end a word with a full stop by themselves.
+        if key != "name", text.hasSuffix("."), text.dropLast().last?.isLetter == true { text.removeLast() }
+        return Entry(key: key, value: text, line: line)
+    }
+
+    /// Checks the values whose later errors would not name their option.
+    private func check(_ entry: Entry) throws(LoadGenError) {
+        if entry.key == Self.workloadKey, Workload(argument: entry.value) == nil {
+            let hint = NearestName.hint(entry.value, in: Workload.allValueStrings)
+            throw failure("\(TypedValue.quoted(entry.value)) is not a workload; \(hint)", at: entry.line)
+        }
+        guard entry.key == "threshold" || entry.key == "slo" else { return }
+        do throws(LabError) {
+            _ = try Objective(parsing: entry.value)
+        } catch {
+            throw failure(error.description, at: entry.line)
+        }
+    }
+
+    private func failure(_ reason: String, at line: Int) -> LoadGenError { .usage("\(path):\(line): \(reason)") }
+}
