@@ -1,5 +1,6 @@
 """A results folder of a release's LoadGen. The runs are far too short to measure anything; only their files count."""
 import pathlib
+import re
 
 from .nodes import run
 
@@ -14,7 +15,7 @@ def write(loadgen: pathlib.Path, work: pathlib.Path) -> pathlib.Path:
         run([str(loadgen), *arguments, "--results", folder.name, "--seed", "1"], work)
 
     call("suite", "quick", *SMALL, "--partitions", "1", "--trials", "1", "--name", "suite")
-    if "\n  merge " in run([str(loadgen), "--help"], work):
+    if re.search(r"\bmerge\b", run([str(loadgen), "--help"], work)):
         for name in ("first", "second"):
             call("run", "put", *SMALL, "--keys", "100", "--warmup", "0.1", "--name", name)
         call("compare", "runs", *[path.name for path in sorted((folder / "runs").iterdir())[1:]])

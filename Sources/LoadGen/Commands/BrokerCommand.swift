@@ -6,7 +6,8 @@ import LoadCore
 struct BrokerCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "broker",
-        abstract: "Writes and reads topics: batches, single records, delivery times; verifies the ingest topic.")
+        abstract: "Writes and reads topics: batches, single records, delivery times; verifies the ingest topic.",
+        shouldDisplay: false)
 
     @OptionGroup var options: LabOptions
 
@@ -21,7 +22,8 @@ struct BrokerCommand: ParsableCommand, LabCommand {
 struct GroupsCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "groups",
-        abstract: "A hundred members of a consumer group divide a topic on a fresh cluster, then commit all the time.")
+        abstract: "A hundred members of a consumer group divide a topic on a fresh cluster, then commit all the time.",
+        shouldDisplay: false)
 
     @OptionGroup var options: LabOptions
 

@@ -11,13 +11,16 @@ import UserInput
 struct DoctorCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Says whether this machine is fit to measure, and what to do about it. Takes some seconds.")
+        abstract: "Says whether this machine is fit to measure, and what to do about it; --selftest tests LoadGen.")
 
     @Option(help: "Where the data of runs goes.", typed: TypedOption.path)
     var folder: String = "."
 
     @Flag(help: "Exit with 4 when a check fails; warnings do not count.")
     var strict = false
+
+    @Flag(help: "Test LoadGen itself instead: against servers that stall, fall behind and lose data as a script says.")
+    var selftest = false
 
     enum Verdict: String { case ok = "ok  ", warning = "WARN", failure = "FAIL" }
 
@@ -37,6 +40,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     private static let syncSecondsMin = 5e-6
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
+        if selftest { return try SelfTest.run() }
         // Measure noise first, so that the other probes don't count as foreign load.
         let found = try noise() + floors() + [disk(), room(), Self.governor()] + machine()
         for finding in found {

@@ -8,7 +8,8 @@ import UserInput
 struct PartitionsCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "partitions",
-        abstract: "Many partitions: start of all nodes, quiet nodes, a killed leader of a third (--partitions 1000).")
+        abstract: "Many partitions: start of all nodes, quiet nodes, a killed leader of a third (--partitions 1000).",
+        shouldDisplay: false)
 
     @OptionGroup var options: LabOptions
 
@@ -22,7 +23,8 @@ struct PartitionsCommand: ParsableCommand, LabCommand {
 struct SoakCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "soak",
-        abstract: "A steady load on topics that keep little: memory, open files and disk must stay flat.")
+        abstract: "A steady load on topics that keep little: memory, open files and disk must stay flat.",
+        shouldDisplay: false)
 
     @Option(help: "How long (default: 1).", transform: TypedOption.minutes)
     var minutes: Double?

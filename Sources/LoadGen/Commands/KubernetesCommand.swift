@@ -13,7 +13,8 @@ struct KubernetesCommand: ParsableCommand, LabCommand {
 
             --endpoints takes the client addresses of anything that speaks etcd's v3 API: etcd, or the gRPC ports of \
             Strata with --history on. The connections are spread over exactly these addresses.
-            """)
+            """,
+        shouldDisplay: false)
 
     @OptionGroup var workload: KubernetesOptions
     @OptionGroup var options: LabOptions

@@ -11,7 +11,8 @@ import UserInput
 
 struct ListCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Lists suites, scenarios, faults, options and drivers, one line each.")
+        commandName: "list", abstract: "Lists suites, scenarios, faults, options and drivers, one line each.",
+        shouldDisplay: false)
 
     enum Topic: String, ExpressibleByArgument, CaseIterable {
         case commands, suites, scenarios, faults, options, drivers
@@ -56,7 +57,9 @@ struct ListCommand: ParsableCommand, DirectCommand {
                 Row(
                     "Strata, gRPC",
                     "by the Swift client: records and groups, and the keys of a running cluster without RESP"),
-                Row("etcd's API", "kubernetes, peers etcd: the same requests to Strata and to etcd"),
+                Row("Strata, HTTP", "keys: --protocol http"),
+                Row("etcd's API", "--protocol etcd, kubernetes, peers etcd: the same requests to Strata and to etcd"),
+                Row("Kafka's protocol", "--protocol kafka, kafka: the same requests to Strata and to Kafka"),
             ]
                 + PeerProgram.allCases.map { program in
                     let missing = "not installed (Debian: \(program.package))"
@@ -66,13 +69,12 @@ struct ListCommand: ParsableCommand, DirectCommand {
     }
 
     private static var commands: [Row] {
-        var rows: [Row] = []
-        for command in LoadGenCommand.configuration.subcommands {
-            let configuration = command.configuration
-            guard configuration.shouldDisplay else { continue }
-            rows.append(Row(configuration.commandName ?? "", configuration.abstract))
-        }
-        return rows
+        let all = LoadGenCommand.configuration.subcommands.filter { $0 != GroupMemberCommand.self }
+        return all.map { command in
+            let isBelowReport = ReportCommand.verbs.contains { $0 == command }
+            let name = command == SelfTestCommand.self ? "doctor --selftest" : command._commandName
+            return Row((isBelowReport ? "report " : "") + name, command.configuration.abstract)
+        }.sorted { $0.name < $1.name }
     }
 
     /// Returns the row for the option that a comparison varies.
@@ -82,11 +84,12 @@ struct ListCommand: ParsableCommand, DirectCommand {
         return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; told apart by compare " + kind.rawValue)
     }
 
-    /// Named as in the result tables.
+    /// The rows of the suites, named as in the result tables; then the workloads.
     private static let scenarios: [Row] =
         [
             Row("skiplist_*", "suite: one thread on the memtable's skip list, in this process"),
             Row("ingest", "suite, broker: batches of 1000 records to several partitions, acknowledged by a quorum"),
+            Row("ingest_100k", "suite: records at a steady rate, timed from when they are due"),
             Row(
                 "consume_records, consume_batches",
                 "suite, broker: what was ingested is read, record by record or packed"),
@@ -102,7 +105,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
             Row("storage_*", "storage: " + StorageVerb.allCases.map(\.rawValue).joined(separator: " ")),
             Row("disk", "disk randread, disk append: one pattern of I/O through a backend"),
         ]
-        + Workload.listed.map { Row($0.row, ($0.reads ? "run: " : "run, search, sweep: ") + $0.summary) }
+        + Workload.listed.map { Row("run " + $0.row, $0.summary) }
 }
 
 extension ChaosFault {

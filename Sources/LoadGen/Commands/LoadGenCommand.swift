@@ -13,22 +13,46 @@ struct LoadGenCommand: ParsableCommand {
         commandName: ProgramName.loadGen,
         abstract: "Measures Strata, breaks it, and looks for lost writes.",
         discussion: """
+            \(examples.map { "# \($0.purpose)\n\(ProgramName.loadGen) \($0.line)" }.joined(separator: "\n"))
+
             Without arguments: three server processes on this machine, about a minute of load, three killed leaders, \
             and the acknowledged keys and the ingest row's topic read back after a restart.
+
+            '\(ProgramName.loadGen) list' names all suites, workloads and faults, and further commands: \
+            \(unlisted.map { $0._commandName }.joined(separator: ", ")). compare has the presets peers and kafka.
 
             Exit codes: 0 done · 1 failed · 2 wrong usage · 3 acknowledged data lost or wrong · 4 not valid (--strict) \
             · 99 a --threshold missed · 130 interrupted.
             """,
         version: RunEnvironment.version,
-        subcommands: [
-            SuiteCommand.self, RunCommand.self, FailoverCommand.self, ChaosCommand.self, BrokerCommand.self,
-            GroupsCommand.self, KafkaCommand.self, KubernetesCommand.self,
-            PartitionsCommand.self, SoakCommand.self, StorageCommand.self, DiskCommand.self, CompareCommand.self,
-            PeersCommand.self, CostsCommand.self, SearchCommand.self, SweepCommand.self, SelfTestCommand.self,
-            DoctorCommand.self, ClusterCommand.self, ListCommand.self, ReportCommand.self, TrendCommand.self,
-            VerifyCommand.self, MergeCommand.self, ReproduceCommand.self, GroupMemberCommand.self,
+        subcommands: unlisted + ReportCommand.verbs + [SelfTestCommand.self, GroupMemberCommand.self],
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Measuring",
+                subcommands: [
+                    SuiteCommand.self, RunCommand.self, SearchCommand.self, SweepCommand.self, StorageCommand.self,
+                ]),
+            CommandGroup(
+                name: "Comparing",
+                subcommands: [CompareCommand.self, PeersCommand.self, KafkaCommand.self, CostsCommand.self]),
+            CommandGroup(name: "Fault", subcommands: [FailoverCommand.self, ChaosCommand.self]),
+            CommandGroup(name: "Other", subcommands: [ReportCommand.self, DoctorCommand.self, ClusterCommand.self]),
         ],
         defaultSubcommand: SuiteCommand.self)
+
+    static let examples: [(purpose: String, line: String)] = [
+        ("Measure a cluster of three nodes in half a minute:", "--quick"),
+        ("Run one workload, and fail if it is too slow:", "run kv_a --rate 5k --threshold 'p99<20ms'"),
+        ("Find the highest rate of a workload file:", "search Workloads/ycsb-b.yaml"),
+        ("Compare two settings of the server:", "compare run kv_a --side '--io posix' --side '--io uring'"),
+        ("Load a cluster that runs already:", "run produce --endpoints localhost:9092"),
+    ]
+
+    /// Commands for special questions. The help only names them.
+    private static let unlisted: [any ParsableCommand.Type] = [
+        BrokerCommand.self, GroupsCommand.self, PartitionsCommand.self, SoakCommand.self, KubernetesCommand.self,
+        DiskCommand.self, ListCommand.self,
+    ]
 
     /// As `parseAsRoot(_:)`, but starts from the subcommand that the line names. Each time, the parser inspects every
     /// command below the one that it starts from, which is slow in a debug build.

@@ -16,8 +16,8 @@ package enum LoadGenProgram {
             StandardError.write("\(ProgramName.loadGen): \(problem)\n")
             exit(ExitStatus.usage.rawValue)
         }
-        let arguments = SingleDash.normalise(Array(CommandLine.arguments.dropFirst()), for: LoadGenCommand.self)
-        exit(run(arguments).rawValue)
+        let arguments = ReportCommand.normalise(Array(CommandLine.arguments.dropFirst()))
+        exit(run(SingleDash.normalise(arguments, for: LoadGenCommand.self)).rawValue)
     }
 
     private static func run(_ arguments: [String]) -> ExitStatus {
@@ -45,6 +45,7 @@ package enum LoadGenProgram {
             }
             let message = LoadGenCommand.message(for: error)
             if line.located(message) != nil { throw .usage(message) }
+            if let slip = TypingSlip.explain(line.words, refusedWith: message) { throw .usage(slip) }
             StandardError.write(text)
             return .usage
         }

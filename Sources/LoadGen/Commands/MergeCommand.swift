@@ -14,7 +14,8 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         discussion: """
             Histograms are merged, never percentiles. Generators begin together with `run … --meet NAME/COUNT`; the \
             result says whether they did, and how far their clocks were apart.
-            """)
+            """,
+        shouldDisplay: false)
 
     @Argument(help: "Runs: ids, folders, paths of run.json, or files with what `run --json` printed.")
     var runs: [String]

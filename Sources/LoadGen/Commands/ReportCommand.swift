@@ -11,12 +11,28 @@ import UserInput
 struct ReportCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "report",
-        abstract: "Makes the report of stored runs again: a page for one, two side by side, or the list of all.",
+        abstract: "Makes the pages of stored runs again; also report trend, verify, reproduce and merge.",
         discussion: """
             Without a run: report.html for every run in the results folder that has none, and index.html over all. \
             One run: all files that are made from its run.json. Two runs: pair.html in the results folder. A stored \
             comparison: its page. A run is its id, its folder, or the path of a run.json.
+
+            \(verbs.map { "report \($0._commandName): \($0.configuration.abstract)" }.joined(separator: "\n"))
             """)
+
+    /// The commands below `report`. The parser would take their names for runs, so it has them at the top, hidden.
+    static let verbs: [any ParsableCommand.Type] = [
+        TrendCommand.self, VerifyCommand.self, ReproduceCommand.self, MergeCommand.self,
+    ]
+
+    /// Rewrites `report trend …` as `trend …`, also after `help`.
+    static func normalise(_ arguments: [String]) -> [String] {
+        let index = arguments.first == "help" ? 1 : 0
+        guard verbs.contains(where: { arguments.dropFirst(index).starts(with: [_commandName, $0._commandName]) }) else {
+            return arguments
+        }
+        return Array(arguments[..<index] + arguments[(index + 1)...])
+    }
 
     @Argument(help: "Runs, or a comparison.")
     var runs: [String] = []

@@ -12,7 +12,8 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "reproduce",
         abstract: "Prints the command that repeats a stored run, or runs it; says what is different here.",
-        discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.")
+        discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.",
+        shouldDisplay: false)
 
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var stored: String

@@ -11,7 +11,8 @@ struct TrendCommand: ParsableCommand, DirectCommand {
         discussion: """
             Looks at all valid runs of the results folder, each suite, configuration and host for itself. A change \
             needs four runs after it. Docs/Reports.md says how it is found.
-            """)
+            """,
+        shouldDisplay: false)
 
     @Argument(help: "Only measures whose name holds this: kv_write, service_p50 (default: rates, p99 and gaps).")
     var metric: String?

@@ -13,7 +13,8 @@ struct VerifyCommand: ParsableCommand, DirectCommand {
         discussion: """
             Exit codes as of the run itself: 3 when it lost data, 4 with --strict when it is not valid; 1 when its \
             files were changed or its numbers break a rule.
-            """)
+            """,
+        shouldDisplay: false)
 
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var run: String

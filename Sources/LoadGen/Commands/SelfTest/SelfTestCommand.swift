@@ -10,7 +10,8 @@ import LoadCore
 struct SelfTestCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "selftest",
-        abstract: "Proves LoadGen itself: against servers that stall, fall behind and lose data as a script says.")
+        abstract: "Proves LoadGen itself: against servers that stall, fall behind and lose data as a script says.",
+        shouldDisplay: false)
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try SelfTest.run()

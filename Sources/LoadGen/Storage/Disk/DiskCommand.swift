@@ -32,7 +32,8 @@ package enum DiskFileState: String, ExpressibleByArgument, CaseIterable {
 
 package struct DiskCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "disk", abstract: "Measures one pattern of disk I/O through a backend, for comparison with fio.")
+        commandName: "disk", abstract: "Measures one pattern of disk I/O through a backend, for comparison with fio.",
+        shouldDisplay: false)
 
     @Argument(help: "randread or append.")
     var pattern: DiskPattern
