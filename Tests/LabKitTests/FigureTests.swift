@@ -117,4 +117,22 @@ import Testing
         #expect(RunPage.render(seeded).contains("<dd>LoadGen --seed=5</dd>"))
         #expect(OpenMetricsReport.render(report) == nil && HistogramLog.render(report) == nil)
     }
+
+    @Test func aSweepHasATableOfItsPoints() throws {
+        var report = ReportFixture.report()
+        #expect(!RunPage.render(report).contains("Each rate"))
+        let response = try #require(report.scenarios[1].response)
+        var curve = RateCurve(workload: "kv_write", objective: "p99<10ms")
+        curve.points = [700.0, 300].map { rate in
+            RatePoint(
+                offeredPerSecond: rate, achievedPerSecond: rate - 1, windowSeconds: 3, response: response,
+                counts: OperationCounts(ok: 3000), backlogPerSecond: 0, latenessP99Seconds: 0)
+        }
+        curve.points[0].misses = ["p99<10ms: found 12 ms"]
+        (report.suite, report.curve) = ("sweep", curve)
+        let rows = RunPage.render(report).split(separator: "\n").filter { $0.hasPrefix("<tr><td>") }
+        try #require(rows.count == 2)
+        #expect(rows[0].hasPrefix("<tr><td>300</td><td>299</td>") && rows[0].contains("kept</span>: the knee"))
+        #expect(rows[1].contains("bold\">missed</span>: p99&lt;10ms: found 12 ms"))
+    }
 }

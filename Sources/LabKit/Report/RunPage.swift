@@ -12,6 +12,7 @@ public enum RunPage {
         text += faults(report)
         if !report.scenarios.isEmpty { text += "<h2>Results</h2>\n" + scenarios(report) }
         text += figures([RunFigures.latencies(report), RunFigures.curve(report)].compactMap(\.self))
+        if let curve = report.curve, !curve.points.isEmpty { text += points(curve, isSearch: report.isSearch) }
         let course = RunFigures.scenarios(report)
         if !course.isEmpty {
             text += "<h2>Over time</h2>\n<p>Each figure is one scenario, warm-up included: operations per second, and "
@@ -130,6 +131,28 @@ public enum RunPage {
         let table = Page.table(columns + OperationCost.columns.map { Page.Column($0, isExtra: true) }, rows)
         guard report.scenarios.contains(where: { $0.cost != nil }) else { return table }
         return table + "<p class=\"more\">The \(OperationCost.explanation).</p>\n"
+    }
+
+    /// The rates of a search or a sweep, in ascending order.
+    private static func points(_ curve: RateCurve, isSearch: Bool) -> String {
+        let columns: [Page.Column] = [
+            Page.Column("offered/s"), Page.Column("done/s"), Page.Column("p50", isExtra: true), Page.Column("p99"),
+            Page.Column("p99.9", isExtra: true), Page.Column("max ms", isExtra: true),
+            Page.Column("failed", isExtra: true), Page.Column("objective", isText: true),
+        ]
+        let answer = curve.answer(isSearch: isSearch)
+        let rows = curve.points.sorted { $0.offeredPerSecond < $1.offeredPerSecond }.map { point -> [String] in
+            let mark = point != answer ? "" : curve.sustained == nil ? ": the knee" : ": the highest rate"
+            let result =
+                point.isSustained
+                ? outcome("kept", "better", isBad: false) + mark
+                : outcome("missed", "worse", isBad: true) + ": " + Page.escaped(point.misses.joined(separator: "; "))
+            let quantiles = [0.5, 0.99, 0.999, 1].map { NumberText.milliseconds(point.response.value(at: $0)) }
+            return [point.offeredPerSecond, point.achievedPerSecond].map(NumberText.rate) + quantiles
+                + [NumberText.grouped(point.counts.error &+ point.counts.unknown), result]
+        }
+        return "<h2>Each rate</h2>\n<p>Response times under the objective \(Page.escaped(curve.objective)).</p>\n"
+            + Page.table(columns, rows)
     }
 
     private static func faults(_ report: RunReport) -> String {

@@ -24,9 +24,9 @@ struct TrendCommand: ParsableCommand, DirectCommand {
         let entries = RunHistory.read(results: results)
         guard !entries.isEmpty else { throw .usage("there is no run in \(results)/history.ndjson") }
         let changes = RunTrend.changes(entries, metric: metric)
-        let valid = entries.count(where: \.isValid)
+        let valid = NumberText.counted(entries.count(where: \.isValid), "valid run")
         StandardOutput.write(
-            changes.isEmpty ? "no change in \(valid) valid runs\n" : RunTrend.markdown(changes))
+            changes.isEmpty ? "no change in \(valid)\n" : RunTrend.markdown(changes))
         return .success
     }
 }
