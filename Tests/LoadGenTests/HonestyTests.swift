@@ -1,4 +1,4 @@
-// Two rules of Docs/Honesty.md: a sustained rate leaves no compaction debt, and memory layout varies between blocks.
+// Two rules of CONTRIBUTING.md: a sustained rate leaves no compaction debt, and memory layout varies between blocks.
 import LabKit
 import SuiteTraits
 import Testing
