@@ -70,7 +70,7 @@ private func row(_ ratio: Double, spread: Double, blocks: Int = 8, isPrimary: Bo
         #expect(try progress(row(5, spread: 0.1)) == .narrow)
         #expect(try progress(row(5, spread: 0.1), precision: 0.05) == .decided)
         // Enough for a verdict at the end, but not to stop for.
-        #expect(try progress(row(0.85, spread: 0.1), precision: 0.2) == .undecided)
+        #expect(try progress(row(0.85, spread: 0.1), precision: 0.2) == .promising)
         #expect(try progress(row(1, spread: 0.01), row(0.85, spread: 0.1, isPrimary: false)) == .undecided)
     }
 }

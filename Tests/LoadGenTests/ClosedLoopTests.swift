@@ -19,9 +19,16 @@ import Testing
             servers.scenario, codec: codec, ledgers: written.ledgers, seconds: 20, live: LiveCounters())[0]
     }
 
-    private func run(_ plan: ClosedLoopPlan) throws -> ClosedLoopOutcome<KeyValueWriter> {
-        let writer = KeyValueWriter(codec: codec, keys: 0..<1000, clients: plan.clients, seed: 1)
-        return try ClosedLoop.run(plan, writer, live: LiveCounters())
+    private func run(_ plan: LoopPlan, on servers: SimulatedServers) throws -> LoopResult {
+        var writer = KeyValueWriter(codec: codec, keys: 0..<1000, clients: 0..<plan.clients, seed: 1)
+        return try LoadLoop.run(plan, &writer, to: servers.route)
+    }
+
+    private func paced(clients: Int, seconds: Double, perSecond: Double) -> LoopPlan {
+        var plan = LoopPlan(
+            clients: clients, windowSeconds: seconds, pace: Pace(arrivals: .uniform, perSecond: perSecond))
+        plan.control = LoopControl()
+        return plan
     }
 
     /// Each of four clients ends 19 writes inside the window of 200 ms, and one at its end.
@@ -29,7 +36,7 @@ import Testing
         let servers = try SimulatedServers()
         let live = LiveCounters()
         let written = try KeyValueScenario.write(servers.scenario, codec: codec, live: live)
-        #expect(written.result.counts == OperationCounts(ok: 76) && written.firstError == nil)
+        #expect(written.result.counts == OperationCounts(ok: 76) && written.loop.firstError == nil)
         #expect(written.result.operationsPerSecond == 380)
         #expect(written.result.response == nil)
         #expect(written.result.service?.count == 80 && written.result.service?.maximum == 0.01)
@@ -48,20 +55,22 @@ import Testing
     /// The answers at 50, 60, … 140 ms make the rate; the one at 150 is timed too. The first belongs to the warm-up.
     @Test func onlyOperationsThatEndInTheWindowCount() throws {
         let servers = try SimulatedServers(.init(answerTime: { $0.time + milliseconds($0.number == 1 ? 40 : 10) }))
-        let outcome = try run(servers.closedLoop(clients: 1, warmupSeconds: 0.05, windowSeconds: 0.1))
+        let outcome = try run(LoopPlan(clients: 1, warmupSeconds: 0.05, windowSeconds: 0.1), on: servers)
         #expect(
-            outcome.window == SimulatedServers.start + milliseconds(50)..<SimulatedServers.start + milliseconds(150))
-        #expect(outcome.counts == OperationCounts(ok: 10))
-        #expect(outcome.service.count == 11 && outcome.service.maximum == milliseconds(10))
+            outcome.all.window == SimulatedServers.start + milliseconds(50)..<SimulatedServers.start + milliseconds(150)
+        )
+        #expect(outcome.all.counts == OperationCounts(ok: 10))
+        #expect(outcome.all.latencies.count == 11 && outcome.all.latencies.maximum == milliseconds(10))
         #expect(servers.elapsed == milliseconds(150))
     }
 
     /// The third request is sent at 20 ms, and answered long after the window of 100 ms.
     @Test func aStallAcrossTheWindowsEndIsTimed() throws {
         let servers = try SimulatedServers(.init(answerTime: { $0.time + milliseconds($0.number == 3 ? 527 : 10) }))
-        let outcome = try run(servers.closedLoop(clients: 1, windowSeconds: 0.1))
-        #expect(outcome.counts == OperationCounts(ok: 2))
-        #expect(outcome.service.count == 3 && outcome.service.maximum == milliseconds(527))
+        let outcome = try run(LoopPlan(clients: 1, windowSeconds: 0.1), on: servers)
+        #expect(outcome.all.counts == OperationCounts(ok: 2))
+        #expect(outcome.all.latencies.count == 3 && outcome.all.latencies.maximum == milliseconds(527))
+        #expect(outcome.all.stallSeconds == 0.08, "from the second answer to the window's end")
     }
 
     @Test func aLostWriteIsFound() throws {
@@ -82,13 +91,13 @@ import Testing
         #expect(read.findings.reduce(0) { $0 + $1.corrupt } == 8)
     }
 
-    /// The operation lasts through both attempts and the pause of 5 ms between them.
+    /// The operation lasts through both attempts and the pause of 2 ms between them.
     @Test func tryAgainIsRetriedWithinTheSameOperation() throws {
         let servers = try SimulatedServers { $0.number == 1 ? .text("-TRYAGAIN no leader\r\n") : .honest }
-        let outcome = try run(servers.closedLoop(clients: 1, windowSeconds: 0.03))
-        #expect(servers.requests.map(\.time) == [0, 15, 25].map(milliseconds))
-        #expect(outcome.counts == OperationCounts(ok: 1, retries: 1))
-        #expect(outcome.service.maximum == milliseconds(25))
+        let outcome = try run(LoopPlan(clients: 1, windowSeconds: 0.03), on: servers)
+        #expect(servers.requests.map(\.time) == [0, 12, 22].map(milliseconds))
+        #expect(outcome.all.counts == OperationCounts(ok: 1, retries: 1))
+        #expect(outcome.all.latencies.maximum == milliseconds(22))
     }
 
     @Test func refusalsAndUnknownsAreCountedApart() throws {
@@ -103,27 +112,44 @@ import Testing
         }
         let written = try write(servers)
         #expect(written.result.counts.error == 1 && written.result.counts.unknown == 3)
-        #expect(written.firstError != nil)
+        #expect(written.loop.firstError != nil)
         let verified = try verify(written, servers)
         #expect(verified.lost == 0 && verified.corrupt == 0, "unknown outcomes are not losses")
     }
 
     @Test func aDeadEndpointIsLeftForTheNext() throws {
         let servers = try SimulatedServers(count: 2, .init(deaths: [0: 0]))
-        let outcome = try run(servers.closedLoop(clients: 1, windowSeconds: 0.03))
+        let outcome = try run(LoopPlan(clients: 1, windowSeconds: 0.03), on: servers)
         #expect(servers.requests.map(\.time) == [5, 15, 25].map(milliseconds))
         #expect(servers.requests.allSatisfy { $0.server == 1 })
-        #expect(outcome.counts == OperationCounts(ok: 2))
+        #expect(outcome.all.counts == OperationCounts(ok: 2))
     }
 
-    /// The loop looks for old operations every 50 ms.
+    /// The loop looks for old operations every 20 ms.
     @Test func anOperationWithoutAnAnswerIsGivenUp() throws {
         let servers = try SimulatedServers { $0.number == 1 ? .silence : .honest }
-        var plan = servers.closedLoop(clients: 1, windowSeconds: 1.055)
+        var plan = LoopPlan(clients: 1, windowSeconds: 1.03)
         plan.giveUpSeconds = 1
-        let outcome = try run(plan)
-        #expect(servers.requests.map(\.time) == [0, 1050].map(milliseconds))
-        #expect(outcome.counts == OperationCounts(unknown: 1) && outcome.firstError == "no answer within 1 s")
+        let outcome = try run(plan, on: servers)
+        #expect(servers.requests.map(\.time) == [0, 1025].map(milliseconds))
+        #expect(outcome.all.counts == OperationCounts(unknown: 1) && outcome.firstError == "no answer within 1 s")
+        #expect(outcome.all.latencies.maximum == milliseconds(1020), "a threshold must see what was given up")
+    }
+
+    @Test func connectionsThatNeverOpenAreCounted() throws {
+        let servers = try SimulatedServers(.init(deaths: [0: 0]))
+        let outcome = try run(LoopPlan(clients: 3, windowSeconds: 0.1), on: servers)
+        #expect(outcome.unconnected == 3 && outcome.firstError == "the connection to 127.0.0.1:1 failed")
+    }
+
+    @Test func aReadBackFromDeadServersEndsSoon() throws {
+        let written = try write(try SimulatedServers())
+        let dead = try SimulatedServers(.init(deaths: [0: 0]))
+        let error = #expect(throws: LoadGenError.self) {
+            try KeyValueScenario.verify(
+                dead.scenario, codec: codec, ledgers: written.ledgers, seconds: 120, live: LiveCounters())
+        }
+        #expect(error?.description.hasSuffix("within 20 s: the connection to 127.0.0.1:1 failed") == true)
     }
 
     // MARK: with a pace
@@ -131,35 +157,40 @@ import Testing
     /// Eight clients do 400 operations a second, and 1000 are due. Each waits for a free client.
     @Test func whatIsDueWaitsWithItsClockRunning() throws {
         let servers = try SimulatedServers(.init(answerTime: { $0.time + milliseconds(20) }))
-        var plan = servers.closedLoop(clients: 8, windowSeconds: 0.5)
-        plan.pace = Pace(arrivals: .uniform, perSecond: 1000)
-        let outcome = try run(plan)
+        let plan = paced(clients: 8, seconds: 0.5, perSecond: 1000)
+        let outcome = try run(plan, on: servers)
         let expected = (0..<500).map { (number: Int) in Acknowledgement.at(number, number % 8 + 20 * (number / 8 + 1)) }
-        #expect(outcome.done == expected && outcome.failed.isEmpty)
-        #expect(outcome.service.maximum == milliseconds(20) && outcome.lateness.maximum == 0)
-        let point = RateTrial(1000, [outcome]).point()
+        #expect(plan.control?.acknowledgements(since: 0) == expected && outcome.all.counts == OperationCounts(ok: 500))
+        #expect(outcome.all.lateness.maximum == 0)
+        let point = RateTrial(offeredPerSecond: 1000, outcome.all).point()
         #expect(!point.isSustained && point.response.maximum == 0.764)
     }
 
     /// One client needs 100 ms for each operation, and one is due every 10 ms. None waits longer than 150 ms to begin.
     @Test func nothingThatWasDueIsLeftOut() throws {
         let servers = try SimulatedServers(.init(answerTime: { $0.time + milliseconds(100) }))
-        var plan = servers.closedLoop(clients: 1, windowSeconds: 0.2)
-        plan.pace = Pace(arrivals: .uniform, perSecond: 100)
+        var plan = paced(clients: 1, seconds: 0.2, perSecond: 100)
         plan.giveUpSeconds = 0.15
-        let outcome = try run(plan)
-        #expect(outcome.done == [.at(0, 100), .at(10, 200), .at(50, 300)])
-        let ends: [(dues: ClosedRange<Int>, time: Int)] = [(2...4, 200), (6...14, 300), (15...19, 350)]
-        #expect(outcome.failed == ends.flatMap { end in end.dues.map { Acknowledgement.at($0 * 10, end.time) } })
-        #expect(outcome.counts == OperationCounts(ok: 1, error: 16, unknown: 1))
+        let outcome = try run(plan, on: servers)
+        #expect(plan.control?.acknowledgements(since: 0) == [.at(0, 100), .at(10, 200), .at(50, 300)])
+        #expect(outcome.all.counts == OperationCounts(ok: 3, error: 16, unknown: 1))
+        #expect(outcome.all.latencies.count == 20 && outcome.firstError?.hasPrefix("never sent") == true)
+    }
+
+    /// Fifty million operations are due, and none of them takes memory or a step of its own.
+    @Test func aRateThatNobodyReachesIsCountedInBulk() throws {
+        let servers = try SimulatedServers()
+        var plan = paced(clients: 1, seconds: 1, perSecond: 50e6)
+        plan.giveUpSeconds = 0.1
+        let counts = try run(plan, on: servers).all.counts
+        #expect(counts.ok + counts.error + counts.unknown == 50_000_000 && counts.ok < 120)
     }
 
     @Test func aLateGeneratorIsChargedToTheResponseTime() throws {
         let servers = try SimulatedServers(.init(stall: milliseconds(100)..<milliseconds(130)))
-        var plan = servers.closedLoop(clients: 1, windowSeconds: 0.2)
-        plan.pace = Pace(arrivals: .uniform, perSecond: 10)
-        let outcome = try run(plan)
-        #expect(outcome.done == [.at(0, 10), .at(100, 140)])
-        #expect(outcome.lateness.maximum == milliseconds(30) && outcome.service.maximum == milliseconds(10))
+        let plan = paced(clients: 1, seconds: 0.2, perSecond: 10)
+        let outcome = try run(plan, on: servers)
+        #expect(plan.control?.acknowledgements(since: 0) == [.at(0, 10), .at(100, 140)])
+        #expect(outcome.all.lateness.maximum == milliseconds(30))
     }
 }

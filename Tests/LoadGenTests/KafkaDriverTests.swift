@@ -6,7 +6,8 @@ import Testing
 @Suite(.shared) struct KafkaDriverTests {
     /// Ten records from `offset` on.
     private func batch(at offset: UInt8) -> [UInt8] {
-        var bytes = IngestCodec(seed: 1, partition: 0, recordBytes: 16, recordsPerBatch: 10, timestamp: 1).encode(0)
+        var bytes = IngestCodec(seed: 1, log: 0, shape: BatchShape(recordBytes: 16...16, records: 10), timestamp: 1)
+            .encode(0)
         bytes.replaceSubrange(0..<8, with: [0, 0, 0, 0, 0, 0, 0, offset])
         return bytes
     }

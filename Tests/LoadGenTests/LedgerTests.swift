@@ -71,27 +71,38 @@ import Testing
     }
 
     @Test func ingestBatchesAreRecognisedAndEveryFlippedByteIsSeen() throws {
-        let codec = IngestCodec(
-            seed: 3, partition: 1, recordBytes: 20, recordsPerBatch: 5, timestamp: 1_700_000_000_000)
+        let shape = BatchShape(recordBytes: 20...20, records: 5)
+        let codec = IngestCodec(seed: 3, log: 1, shape: shape, timestamp: 1_700_000_000_000)
         var batch = codec.encode(77)
-        #expect(codec.batch(in: batch[...]) == 77)
+        #expect(codec.number(of: try RecordBatchView(validating: batch)) == 77)
+        // The batch number doesn't depend on the offset at which the batch was stored.
         RecordBatchView.stamp(&batch, baseOffset: 12_345, leaderEpoch: 6)
-        #expect(codec.batch(in: batch[...]) == 77)
         let view = try RecordBatchView(validating: batch)
+        #expect(codec.number(of: view) == 77 && codec.claimedNumber(in: view) == 77)
         #expect(view.count == 5)
         #expect(try view.records().allSatisfy { $0.value?.count == 20 })
         for index in 16..<batch.count {
             var damaged = batch
             damaged[index] ^= 1
-            #expect(codec.batch(in: damaged[...]) != 77, "byte \(index)")
+            #expect((try? RecordBatchView(validating: damaged)).flatMap(codec.number) != 77, "byte \(index)")
         }
-        let other = IngestCodec(
-            seed: 3, partition: 2, recordBytes: 20, recordsPerBatch: 5, timestamp: 1_700_000_000_000)
-        #expect(other.batch(in: batch[...]) == nil)
-        // The batch number doesn't depend on the offset at which the batch was stored.
-        #expect(codec.claimedNumber(in: batch[...]) == 77)
-        #expect(other.claimedNumber(in: batch[...]) == nil)
-        #expect(codec.claimedNumber(in: batch.prefix(70)) == nil)
-        #expect(codec.batch(in: []) == nil)
+        let other = IngestCodec(seed: 3, log: 2, shape: shape, timestamp: 1_700_000_000_000)
+        #expect(other.number(of: view) == nil && other.claimedNumber(in: view) == nil)
+        // A sound batch with the right number and mark, but other records.
+        let later = IngestCodec(seed: 3, log: 1, shape: shape, timestamp: 1_700_000_000_001)
+        #expect(later.claimedNumber(in: view) == 77 && later.number(of: view) == nil)
+    }
+
+    @Test(arguments: RecordCodec.allCases) func batchesHaveTheShapeThatWasAskedFor(compression: RecordCodec) throws {
+        var shape = BatchShape(recordBytes: 100...400, records: 200)
+        (shape.keys, shape.compression) = (10, compression)
+        let codec = IngestCodec(seed: 3, log: 5, partitions: 4, shape: shape, timestamp: 1)
+        let view = try RecordBatchView(validating: codec.encode(9))
+        #expect(codec.number(of: view) == 9)
+        let records = try view.records()
+        let sizes = records.map { $0.value?.count ?? 0 }
+        #expect(sizes.allSatisfy(shape.recordBytes.contains) && Set(sizes).count > 100)
+        #expect(Set(records.map { String(decoding: $0.key ?? [], as: UTF8.self) }) == ["key-1", "key-5", "key-9"])
+        #expect((view.bytes.count < sizes.reduce(0, +)) == (compression != .none))
     }
 }

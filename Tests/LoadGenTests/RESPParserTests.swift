@@ -53,13 +53,12 @@ import Testing
     @Test func requestsAreArraysOfBulkStrings() {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 128, alignment: 1)
         defer { buffer.deallocate() }
-        let count = RESPRequest.set(
-            into: buffer, keyCount: 2, valueCount: 12, key: { $0.copyBytes(from: Array("ab".utf8)) },
-            value: { $0.copyBytes(from: Array("hello, world".utf8)) })
+        let (key, value) = (Array("ab".utf8), Array("hello, world".utf8))
+        let count = key.withUnsafeBytes { key in value.withUnsafeBytes { RESPRequest.set(key, $0, into: buffer) } }
         #expect(
             String(decoding: buffer[..<count], as: UTF8.self)
                 == "*3\r\n$3\r\nSET\r\n$2\r\nab\r\n$12\r\nhello, world\r\n")
-        let second = RESPRequest.get(into: buffer, keyCount: 2) { $0.copyBytes(from: Array("ab".utf8)) }
+        let second = key.withUnsafeBytes { RESPRequest.get($0, into: buffer) }
         #expect(String(decoding: buffer[..<second], as: UTF8.self) == "*2\r\n$3\r\nGET\r\n$2\r\nab\r\n")
     }
 }

@@ -38,14 +38,18 @@ import Testing
     }
 
     @Test func everyKeyIsDeletedOnce() throws {
-        var removal = KeyRemoval(tag: 0xC0FFEE, ranges: [0..<2500, 7000..<7001])
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: removal.requestBytesMax, alignment: 1)
+        var removal = KeyRemoval(tag: 0xC0FFEE, pending: [0..<2500, 7000..<7001])
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: removal.scratchBytes, alignment: 1)
         defer { buffer.deallocate() }
         var keys: [String] = []
         while !removal.isExhausted {
-            removal.begin(3)
-            let count = removal.compose(3, into: buffer)
-            let words = try #require(RESPRequest.parse(Array(buffer[..<count]))).words
+            _ = removal.begin(3, due: 1)
+            guard case .delete(let bytes, let keyBytes) = removal.request(3, in: buffer) else {
+                throw LoadGenError.failed("not a deletion")
+            }
+            var request = [UInt8](repeating: 0, count: 2 * bytes.count + RESPRequest.overheadBytes)
+            let count = request.withUnsafeMutableBytes { RESPRequest.delete(bytes, of: keyBytes, into: $0) }
+            let words = try #require(RESPRequest.parse(Array(request[..<count]))).words
             #expect(words[0] == Array("DEL".utf8))
             keys += words.dropFirst().map { String(decoding: $0, as: UTF8.self) }
         }

@@ -14,21 +14,23 @@ import Testing
     private let codec = KeyValueCodec(seed: 21, valueBytes: 32)
 
     /// Offers equally spaced writes for 1.25 s. The window is the last second.
+    private func load(_ script: ServerScript, perSecond: Double, connections: Int) throws -> OfferedWrites {
+        var load = try SimulatedServers(following: script).openLoop(
+            writes: UInt32(perSecond * 1.25), perSecond: perSecond, connections: connections)
+        (load.loop.warmupSeconds, load.loop.windowSeconds) = (0.25, 1)
+        return load
+    }
+
     private func trial(_ script: ServerScript, perSecond: Double, connections: Int) throws -> RateTrial {
-        let servers = try SimulatedServers(following: script)
-        let plan = servers.openLoop(writes: UInt32(perSecond * 1.25), perSecond: perSecond, connections: connections)
-        let control = OpenLoopControl()
-        let outcome = try OpenLoop.run(plan, codec: codec, control: control, live: LiveCounters())
-        let start = SimulatedServers.start + milliseconds(250)
-        return RateTrial(
-            offeredPerSecond: perSecond, window: start..<start + milliseconds(1000),
-            done: control.acknowledgements(since: 0), failed: control.failed, lateness: outcome.lateness)
+        let load = try load(script, perSecond: perSecond, connections: connections)
+        return RateTrial(offeredPerSecond: perSecond, try load.run().result.all)
     }
 
     /// Of the window's 200 writes, 160 take 60 ms. The 40 that meet the stall take 65, 70, … 260 ms.
     @Test func anOpenLoopChargesAStallToEveryWriteThatWasDue() throws {
-        let trial = try trial(stalling, perSecond: 200, connections: 60)
-        let waited = trial.done.filter { trial.window.contains($0.due) }.map(\.waited).sorted()
+        let load = try load(stalling, perSecond: 200, connections: 60)
+        let trial = RateTrial(offeredPerSecond: 200, try load.run().result.all)
+        let waited = load.acknowledged.filter { trial.tally.window.contains($0.due) }.map(\.waited).sorted()
         let stalled = stride(from: 65, through: 260, by: 5).map(milliseconds)
         #expect(waited == Array(repeating: milliseconds(60), count: 160) + stalled)
         let response = trial.point().response
@@ -40,16 +42,17 @@ import Testing
 
     /// With one connection, the writes wait in the generator and not at the server. The wait counts all the same.
     @Test func writesWithoutAFreeConnectionAreChargedToo() throws {
-        let trial = try trial(stalling, perSecond: 8, connections: 1)
-        #expect(trial.done.suffix(3) == [.at(875, 935), .at(1000, 1200), .at(1125, 1260)])
+        let load = try load(stalling, perSecond: 8, connections: 1)
+        _ = try load.run()
+        #expect(load.acknowledged.suffix(3) == [.at(875, 935), .at(1000, 1200), .at(1125, 1260)])
     }
 
     /// Coordinated omission: each client sends nothing during the stall, so only one of its 15 writes is slow.
     @Test func aClosedLoopSeesAStallOncePerClient() throws {
         let servers = try SimulatedServers(following: stalling)
-        let plan = servers.closedLoop(clients: 8, warmupSeconds: 0.25, windowSeconds: 1)
-        let writer = KeyValueWriter(codec: codec, keys: 0..<1000, clients: plan.clients, seed: 3)
-        let service = try ClosedLoop.run(plan, writer, live: LiveCounters()).service
+        let plan = LoopPlan(clients: 8, warmupSeconds: 0.25, windowSeconds: 1)
+        var writer = KeyValueWriter(codec: codec, keys: 0..<1000, clients: 0..<8, seed: 3)
+        let service = try LoadLoop.run(plan, &writer, to: servers.route).all.latencies
         #expect(service.count == 8 * 15 && service.maximum == milliseconds(220))
         #expect(service.cumulativeCounts(at: [milliseconds(61)]) == [8 * 14])
         #expect(service.value(at: 0.9) < milliseconds(61), "users see 160 ms")

@@ -24,7 +24,7 @@ final class SimulatedServers: LoopHost {
         var previousAnswer: UInt64
     }
 
-    enum Answer {
+    enum Answer: Sendable {
         /// Do what was asked.
         case honest
         /// Send these bytes instead.
@@ -187,31 +187,35 @@ extension SimulatedServers {
         try self.init(Script(answerTime: { script.answerTime($0.time, previous: $0.previousAnswer, epoch: 0) }))
     }
 
-    func closedLoop(clients: Int, warmupSeconds: Double = 0, windowSeconds: Double) -> ClosedLoopPlan {
-        var plan = ClosedLoopPlan(
-            endpoints: endpoints, clients: 0..<clients, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
-        plan.host = self
-        return plan
+    var route: Route {
+        var route = Route(.resp, endpoints)
+        route.host = self
+        return route
     }
 
-    func openLoop(writes: UInt32, perSecond: Double, connections: Int = 32) -> OpenLoopPlan {
-        var plan = OpenLoopPlan(
-            endpoints: endpoints, connectionsPerEndpoint: connections, writesPerSecond: perSecond, keys: 0..<writes)
-        plan.host = self
-        return plan
+    func openLoop(writes: UInt32, perSecond: Double, connections: Int = 32) -> OfferedWrites {
+        var load = OfferedWrites(
+            endpoints, connections: connections, perSecond: perSecond, keys: 0..<writes,
+            codec: KeyValueCodec(seed: 12, valueBytes: 32))
+        load.route.host = self
+        return load
     }
 
     /// Four clients on two threads, for 200 ms.
     var scenario: KeyValuePlan {
-        var plan = KeyValuePlan(
-            endpoints: endpoints, target: "a test", clients: 4, threads: 2, warmupSeconds: 0, windowSeconds: 0.2,
-            seed: 5)
-        plan.host = self
-        return plan
+        KeyValuePlan(
+            route: route, target: "a test", clients: 4, threads: 2, warmupSeconds: 0, windowSeconds: 0.2, seed: 5)
     }
 }
 
+extension OfferedWrites {
+    /// In the order in which they were due.
+    var acknowledged: [Acknowledgement] { control.acknowledgements(since: 0).sorted { $0.due < $1.due } }
+}
+
 extension Acknowledgement {
+    var waited: UInt64 { completed - due }
+
     /// From milliseconds since the start of the simulation.
     static func at(_ due: Int, _ completed: Int) -> Self {
         Self(

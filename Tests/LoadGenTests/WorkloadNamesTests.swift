@@ -10,13 +10,13 @@ import Testing
     @Test(arguments: Workload.allValueStrings) func everyCommandKnowsEveryName(name: String) throws {
         let workload = try WorkloadOptions.parse([name]).workload
         #expect(workload.row == name.replacing("-", with: "_"))
-        let rate = try RateOptions.parse([name])
-        let suite = SuitePlan(.search, seed: 1, command: [])
-        if workload.reads {
-            #expect(throws: LoadGenError.self) { try rate.plan(isSearch: true, rates: nil, suite) }
+        let (rate, options) = (try RateOptions.parse([]), try LabOptions.parse([]))
+        var suite = SuitePlan(.search, seed: 1, command: [])
+        if workload.takesRate {
+            try rate.adjust(&suite, WorkloadOptions.parse([name]), options)
+            #expect(suite.workload?.workload == workload && suite.rates?.isSearch == true)
         } else {
-            let plan = try rate.plan(isSearch: true, rates: nil, suite)
-            #expect(plan.name == workload.row && plan.workload.isAboutKeys == (workload.mix != nil))
+            #expect(throws: LoadGenError.self) { try rate.adjust(&suite, WorkloadOptions.parse([name]), options) }
         }
     }
 
@@ -24,6 +24,6 @@ import Testing
         for (older, listed) in [(Workload.put, Workload.keyWrite), (.get, .keyRead), (.e2e, .deliver)] {
             #expect(older.summary == listed.summary && older.needsRate == listed.needsRate)
         }
-        #expect(Workload.listed.count == Workload.distinct.count)
+        #expect(Workload.listed.count == (Workload.distinct + [.keysE, .ingest, .skiplist]).count)
     }
 }

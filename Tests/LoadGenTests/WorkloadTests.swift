@@ -28,7 +28,7 @@ import Testing
         #expect(mixed.writeSeconds == 5 && mixed.warmupSeconds == 1)
         let timed = try plan(["produce", "--duration", "2", "--warmup", "0.5", "--acks", "leader", "--batch", "1"])
         #expect(timed.writeSeconds == 2 && timed.warmupSeconds == 0.5)
-        #expect(timed.workload?.acks == .leader && timed.workload?.recordsPerBatch == 1)
+        #expect(timed.workload?.acks == .leader && timed.workload?.shape.records == 1)
         #expect(try plan(["fanout"]).workload?.readers == 4)
         #expect(try plan(["e2e"]).workload?.rate == 10_000)
     }
@@ -42,7 +42,13 @@ import Testing
         ["consume", "--threshold", "p99<5ms"], ["put", "--warmup", "601"], ["fanout", "--readers", "65"],
         ["produce", "--value-size", "64"], ["get", "--partitions", "3"], ["get", "--trials", "2"],
         ["get", "--no-failover"], ["e2e", "--clients", "8"], ["produce", "--rate", "1k", "--clients", "8"],
-        ["get", "--rate", "20", "--workers", "4"],
+        ["get", "--rate", "20", "--workers", "4"], ["kv_e", "--protocol", "resp"], ["kv_a", "--protocol", "kafka"],
+        ["produce", "--protocol", "http"], ["kv_a", "--ttl", "5s", "--protocol", "grpc"],
+        ["kv_a", "--scan-length", "9"],
+        ["kv_a", "--connections", "65"], ["kv_a", "--value-size", "4..99"], ["produce", "--compression", "rar"],
+        ["produce", "--topics", "200"], ["produce", "--record-keys", "2"], ["produce", "--topic-setting", "flush"],
+        ["consume", "--protocol", "kafka"], ["produce", "--acks", "0", "--endpoints", "kafka://a:1"],
+        ["kv_a", "--threshold", "scan:p99<1ms"], ["skiplist", "--rate", "1k"], ["kv_a", "--topics", "2"],
     ])
     func wrongOptionsAreRefused(arguments: [String]) throws {
         #expect(throws: LoadGenError.self) { try plan(arguments) }
@@ -131,23 +137,28 @@ import Testing
     /// Loads forty keys, then runs the mix for 300 ms. Answers take 1 to 7 ms.
     private func run(
         _ mix: KeyValueMix, answer: @escaping @Sendable (SimulatedServers.Request) -> SimulatedServers.Answer
-    ) throws -> (SimulatedServers, ClosedLoopOutcome<MixedClients>) {
+    ) throws -> (SimulatedServers, MixedClients, LoopResult) {
         let servers = try SimulatedServers(
             .init(answer: answer, answerTime: { $0.time + milliseconds(1 + $0.number % 7) }))
-        var plan = servers.closedLoop(clients: 8, windowSeconds: 60)
-        let clients = MixedClients(codec: codec, keys: 0..<40, room: 10_000, clients: 0..<8, seed: 1)
-        var loaded = try ClosedLoop.run(plan, clients, live: LiveCounters()).workload
+        var plan = LoopPlan(clients: 8, windowSeconds: 60)
+        var loaded = MixedClients(codec: codec, keys: 0..<40, room: 10_000, clients: 0..<8, seed: 1)
+        _ = try LoadLoop.run(plan, &loaded, to: servers.route)
         #expect(loaded.isExhausted && loaded.ledger.written.count == 40)
         try loaded.start(mix, .zipf(skew: 0.99))
         plan.windowSeconds = 0.3
-        return (servers, try ClosedLoop.run(plan, loaded, live: LiveCounters()))
+        let result = try LoadLoop.run(plan, &loaded, to: servers.route)
+        return (servers, loaded, result)
     }
 
     /// Eight clients on forty keys, so that writes of one key overlap all the time.
     @Test func mixedClientsFindWhatTheyWrote() throws {
-        let (servers, outcome) = try run(KeyValueMix(read: 30, update: 40, insert: 10, modify: 20)) { _ in .honest }
-        let workload = outcome.workload
-        #expect(outcome.counts.ok > 0 && outcome.counts.error == 0 && outcome.counts.unknown == 0)
+        let (servers, workload, outcome) = try run(KeyValueMix(read: 30, update: 40, insert: 10, modify: 20)) { _ in
+            .honest
+        }
+        #expect(outcome.kinds.map { $0.counts.ok > 0 } == [true, true, true, true, false])
+        #expect(outcome.kinds.reduce(0) { $0 + $1.counts.ok } == outcome.all.counts.ok)
+        #expect(outcome.kinds[3].latencies.mean > outcome.kinds[0].latencies.mean, "a read and a write take longer")
+        #expect(outcome.all.counts.ok > 0 && outcome.all.counts.error == 0 && outcome.all.counts.unknown == 0)
         #expect(workload.findings.checked > 0 && workload.findings.lost == 0 && workload.findings.corrupt == 0)
         #expect(workload.ledger.written.count == servers.keyCount && servers.keyCount > 40)
         let verified = try KeyValueScenario.verify(
@@ -156,10 +167,75 @@ import Testing
     }
 
     @Test func aForgottenWriteIsFoundByTheMix() throws {
-        let (_, outcome) = try run(KeyValueMix(read: 50, modify: 50)) {
+        let (_, workload, _) = try run(KeyValueMix(read: 50, modify: 50)) {
             $0.command == "SET" && $0.number > 40 && $0.number % 10 == 0 ? .lose : .honest
         }
-        #expect(outcome.workload.findings.lost > 0)
+        #expect(workload.findings.lost > 0)
+    }
+
+    @Test func aDryRunNamesEveryValue() throws {
+        let line = ["produce", "--topics", "2", "--record-size", "100..1KiB", "--acks", "all", "--rate", "5k"]
+        let suite = try plan(line + ["--compression", "lz4", "--record-keys", "1k", "--threshold", "max<30s"])
+        let text = try #require(suite.workload).text(in: suite)
+        for line in ["topics: 2", "record-size: 100..1024", "acks: quorum", "rate: 5000", "record-keys: 1000"] {
+            #expect(text.contains(line + "\n"), "\(text)")
+        }
+        #expect(suite.workload?.giveUpSeconds == 31, "what is given up must have missed the threshold")
+        #expect(try plan(["kv_e"]).serverArguments == ["--history", "on"])
+    }
+
+    /// Completes the client's operation as a store of keys 0 to 9 would, after `change` has damaged a scan's answer.
+    private func scan(_ change: (inout [[UInt8]]) -> Void) throws -> ReadFindings {
+        let codec = KeyValueCodec(seed: 13, sizes: 8...40)
+        var clients = MixedClients(codec: codec, keys: 0..<10, room: 0, clients: 0..<1, seed: 1)
+        let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: clients.scratchBytes, alignment: 8)
+        defer { scratch.deallocate() }
+        var stored: [(key: [UInt8], value: [UInt8])] = []
+        while !clients.isExhausted {
+            _ = clients.begin(0, due: 1)
+            if case .put(let key, let value, _) = clients.request(0, in: scratch) {
+                stored.append((Array(key), Array(value)))
+            }
+            #expect(clients.complete(0, .stored()) == .done)
+        }
+        #expect(Set(stored.map(\.value.count)).count > 3)
+        clients.scanLength = 5
+        try clients.start(KeyValueMix(scan: 100), .uniform)
+        for _ in 0..<50 {
+            _ = clients.begin(0, due: 1)
+            guard case .scan(let key, _, let limit) = clients.request(0, in: scratch) else { continue }
+            var values = stored.drop { $0.key != Array(key) }.prefix(limit).map(\.value)
+            if values.count > 2 { change(&values) }
+            Array(values.joined()).withUnsafeBytes { bytes in
+                var start = 0
+                let parts = values.map { value in
+                    defer { start += value.count }
+                    return UnsafeRawBufferPointer(rebasing: bytes[start..<start + value.count])
+                }
+                _ = clients.complete(0, .values(parts))
+            }
+        }
+        return clients.findings
+    }
+
+    @Test func aWrongScanIsFound() throws {
+        let good = try scan { _ in }
+        #expect(good.checked > 50 && good.examples.isEmpty)
+        #expect(try scan { $0.removeFirst() }.lost > 0)
+        #expect(try scan { $0.remove(at: 1) }.lost > 0)
+        #expect(try scan { $0.removeLast() }.lost > 0)
+        #expect(try scan { $0.swapAt(1, 2) }.corrupt > 0)
+        #expect(try scan { $0[1].append(0) }.corrupt > 0)
+    }
+
+    @Test func aKeyMayBeMissingOnlyAfterItsExpiry() {
+        var ledger = KeyValueLedger(keys: 0..<2)
+        for key in ledger.keys { ledger.acknowledge(key, version: ledger.issue(key)) }
+        ledger.allowExpiry(0, from: 1)
+        ledger.allowExpiry(1, from: .max)
+        var findings = ReadFindings()
+        for key in ledger.keys { _ = findings.judge(key, .missing, ledger, codec) }
+        #expect(findings.checked == 2 && findings.lost == 1)
     }
 
     @Test func writesAtTheSameTimeMayEndInAnyOrder() {

@@ -128,20 +128,30 @@ public final class PartitionProducer: Sendable {
     /// Enqueues one record batch (Kafka v2), and suspends while the producer is full. The completion receives `id`.
     /// - Throws: ``ClientError/Code/invalid`` if the batch is too large; ``ClientError/Code/closed`` after `finish()`.
     public func send(_ batch: [UInt8], id: UInt64) async throws(ClientError) {
-        guard batch.count <= client.options.batchBytesMax else {
-            throw ClientError(
-                .invalid,
-                "the batch has \(batch.count) bytes; at most \(client.options.batchBytesMax) are allowed, "
-                    + "send smaller ones"
-            )
-        }
+        if let error = sizeError(batch) { throw error }
         await roomForOne()
-        let completion = completion
-        let deadline = client.newDeadline
-        let item = Item(batch: Data(batch), isNumbered: false, deadline: deadline, answerDue: deadline) {
+        if !submit(item(batch, id: id), isReserved: true) { throw Self.finished }
+    }
+
+    /// Enqueues a batch without waiting, for a caller that bounds its batches itself. The completion gets any failure.
+    package func enqueue(_ batch: [UInt8], id: UInt64) {
+        if let error = sizeError(batch) { return completion(id, .failure(error)) }
+        if !submit(item(batch, id: id), isReserved: false) { completion(id, .failure(Self.finished)) }
+    }
+
+    private func sizeError(_ batch: [UInt8]) -> ClientError? {
+        guard batch.count > client.options.batchBytesMax else { return nil }
+        return ClientError(
+            .invalid,
+            "the batch has \(batch.count) bytes; at most \(client.options.batchBytesMax) are allowed, send smaller ones"
+        )
+    }
+
+    private func item(_ batch: [UInt8], id: UInt64) -> Item {
+        let (completion, deadline) = (completion, client.newDeadline)
+        return Item(batch: Data(batch), isNumbered: false, deadline: deadline, answerDue: deadline) {
             completion(id, $0)
         }
-        if !submit(item, isReserved: true) { throw Self.finished }
     }
 
     /// Sends one record batch and waits for its outcome.

@@ -56,7 +56,7 @@ public struct LatencyHistogram: Sendable {
     }
 
     /// Records a value `times` times, as a reader of stored counts does.
-    mutating func record(_ nanoseconds: UInt64, times: UInt64) {
+    package mutating func record(_ nanoseconds: UInt64, times: UInt64) {
         guard times > 0 else { return }
         histogram.record(Swift.min(nanoseconds, LatencyHistogram.trackedNanosecondsMax), count: times)
         count += times

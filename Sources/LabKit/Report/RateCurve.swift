@@ -13,7 +13,7 @@ public struct RatePoint: Codable, Hashable, Sendable {
     public var windowSeconds: Double
     /// The response times of all operations due in the window, failed or not. An abandoned one counts with its wait.
     public var response: LatencySummary
-    /// The outcomes of all operations due in the window. Unknown outcomes count as errors.
+    /// The outcomes of all operations due in the window.
     public var counts: OperationCounts
     /// Operations by which the queue grew in a second.
     public var backlogPerSecond: Double

@@ -176,7 +176,9 @@ public enum RunMerge {
     /// own clock; the others need clocks that agree.
     private static func together(_ parts: [RunReport]) -> Check {
         var worst = (scenario: "", share: 1.0)
-        for name in parts[0].scenarios.map(\.scenario) {
+        let names = parts[0].scenarios.map(\.scenario)
+        // The rows of a mix's kinds of operations are parts of the mix's own row.
+        for name in names where !names.contains(where: { name.hasPrefix($0 + "_") }) {
             let spans = parts.compactMap { part -> (begin: Double, end: Double)? in
                 guard let series = part.series,
                     let points = series.scenarios.first(where: { $0.scenario == name })?.points,

@@ -184,15 +184,9 @@ package final class Footprint: Sendable {
             } else {
                 for range in keys.ranges { try delete(tag: number, numbers: range) }
             }
-        } else if let number = UInt32(tag, radix: 16), !keys.ranges.isEmpty {
-            var plan = ClosedLoopPlan(
-                endpoints: try cluster.keyLeader().map { [$0] } ?? cluster.respEndpoints,
-                clients: 0..<KeyRemoval.clients, warmupSeconds: 0, windowSeconds: Self.removeSeconds)
-            plan.endsWhenInterrupted = false
-            let outcome = try ClosedLoop.run(plan, KeyRemoval(tag: number, ranges: keys.ranges), live: LiveCounters())
-            guard outcome.workload.isExhausted, outcome.counts.error == 0 else {
-                throw .cluster("the keys that begin with \(tag) are not all gone: \(outcome.firstError ?? "too many")")
-            }
+        } else if !keys.ranges.isEmpty {
+            let endpoints = try cluster.keyLeader().map { [$0] } ?? cluster.respEndpoints
+            try KeyRemoval.run(tag: tag, ranges: keys.ranges, by: Route(.resp, endpoints))
         }
         try Blocking.run { [client] in
             let own = Self.prefix + tag
@@ -224,42 +218,59 @@ package final class Footprint: Sendable {
 }
 
 /// Deletes the keys of a run, a thousand at a time.
-struct KeyRemoval: ClosedLoopWorkload {
-    static let clients = 8
+package struct KeyRemoval: LoopWorkload {
+    private static let clients: Int = 8
     /// Below the server's limit of 1024 keys for one DEL.
-    private static let keysPerRequest: UInt32 = 1000
+    private static let keysPerRequest: Int = 1000
 
     private let tag: UInt32
     private var pending: [Range<UInt32>]
-    private var current = [Range<UInt32>](repeating: 0..<0, count: Self.clients)
+    private var current: [Range<UInt32>] = Array(repeating: 0..<0, count: clients)
 
-    init(tag: UInt32, ranges: [Range<UInt32>]) {
-        self.tag = tag
-        pending = ranges
-    }
-
-    var requestBytesMax: Int { Int(Self.keysPerRequest) * (KeyValueCodec.keyBytes + 8) + RESPRequest.overheadBytes }
-    var payloadBytes: Int { 0 }
-    var mustStop: Bool { false }
-    var isExhausted: Bool { pending.isEmpty }
-
-    mutating func begin(_ client: Int) {
-        let range = pending.removeLast()
-        let part = range.prefix(Int(Self.keysPerRequest))
-        current[client] = part
-        if part.upperBound < range.upperBound { pending.append(part.upperBound..<range.upperBound) }
-    }
-
-    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        RESPRequest.delete(into: buffer, count: current[client].count, keyCount: KeyValueCodec.keyBytes) {
-            KeyValueCodec.writeKey(current[client].lowerBound + UInt32($0), tag: tag, into: $1)
+    /// Runs to its end, also after an interruption.
+    package static func run(tag: String, ranges: [Range<UInt32>], by route: Route) throws(LoadGenError) {
+        guard let number = UInt32(tag, radix: 16) else { return }
+        var plan = LoopPlan(clients: clients, windowSeconds: Footprint.removeSeconds)
+        (plan.endsWhenInterrupted, plan.silenceSeconds) = (false, 2 * plan.giveUpSeconds)
+        var removal = KeyRemoval(tag: number, pending: ranges)
+        let result = try LoadLoop.run(plan, &removal, to: route)
+        guard removal.isExhausted, result.all.counts.error == 0 else {
+            throw .cluster("the keys that begin with \(tag) are not all gone: \(result.firstError ?? "too many")")
         }
     }
 
-    mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool { reply.kind == .integer }
+    init(tag: UInt32, pending: [Range<UInt32>]) {
+        self.tag = tag
+        self.pending = pending
+    }
+
+    package var scratchBytes: Int { Self.keysPerRequest * KeyValueCodec.keyBytes }
+    package var isExhausted: Bool { pending.isEmpty }
+
+    package mutating func begin(_ client: Int, due: UInt64) -> Int {
+        let range = pending.removeLast()
+        let part = range.prefix(Self.keysPerRequest)
+        current[client] = part
+        if part.upperBound < range.upperBound { pending.append(part.upperBound..<range.upperBound) }
+        return 0
+    }
+
+    package func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        let size = KeyValueCodec.keyBytes
+        for (index, key) in current[client].enumerated() {
+            KeyValueCodec.writeKey(
+                key, tag: tag, into: UnsafeMutableRawBufferPointer(rebasing: scratch[(index * size)...]))
+        }
+        return .delete(
+            keys: UnsafeRawBufferPointer(rebasing: scratch[..<(current[client].count * size)]), keyBytes: size)
+    }
+
+    package func complete(_ client: Int, _ reply: Reply) -> Completion {
+        if case .stored = reply { .done } else { .mismatch }
+    }
 
     /// A deletion may be repeated.
-    mutating func abandon(_ client: Int, mayBeApplied: Bool) {
+    package mutating func abandon(_ client: Int, mayBeApplied: Bool) {
         if mayBeApplied { pending.append(current[client]) }
     }
 }

@@ -23,6 +23,7 @@ package struct RunningCluster: Sendable {
     private static let askSeconds = 1.5
     /// Reported for a value in which the members differ.
     private static let mixed = "mixed"
+    private static let information: PeerRequest = PeerRequest(bytes: Array("*1\r\n$4\r\nINFO\r\n".utf8))
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
     /// - Parameters:
@@ -69,9 +70,14 @@ package struct RunningCluster: Sendable {
 
     /// Asks a RESP listener for the leader's gRPC address; nil if no RESP listener answers.
     private static func grpcAddress(behindRESP address: SocketAddress) -> String? {
-        let information = PeerRequest(bytes: Array("*1\r\n$4\r\nINFO\r\n".utf8))
         let answer = try? RepeatedRequest.ask(address, information, seconds: askSeconds) { leader(in: $0) != nil }
         return answer.flatMap(leader)
+    }
+
+    /// Whether a server answers INFO there, and is not Strata.
+    package static func isOtherRedis(at address: SocketAddress) -> Bool {
+        let answer = try? RepeatedRequest.ask(address, information, seconds: askSeconds) { _ in true }
+        return answer.map { !$0.contains("leader_address:") } ?? false
     }
 
     /// The gRPC address of the leader in an answer to INFO.
@@ -122,7 +128,12 @@ package struct RunningCluster: Sendable {
     /// Also nil if the user named the addresses, because it is unknown which member is behind each.
     package func keyLeader() throws(LoadGenError) -> SocketAddress? {
         guard namedRESP.isEmpty else { return nil }
-        return try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }?.resp
+        return try leadingMember()?.resp
+    }
+
+    /// The member that leads the keys now.
+    package func leadingMember() throws(LoadGenError) -> Member? {
+        try Self.describe(grpcEndpoints).first { $0.details.leadsKeys }
     }
 
     /// The values of the members' options.

@@ -25,10 +25,15 @@ enum LabRun {
     static func run(_ stages: [Stage], arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let options = stages[0].command.options
         var plans = try plans(stages)
+        if let workload = plans[0].workload, workload.isDryRun {
+            StandardOutput.write(workload.text(in: plans[0]))
+            return .success
+        }
         guard plans.count == 1 || !options.json else {
             throw .usage("--json prints one document, and this makes \(plans.count): read the run.json of each")
         }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: options.debugOk)
+        for plan in plans { try DescriptorLimit.require(connections: plan.connectionsMax) }
         SignalThread.start()
         let external = try options.externalTarget(speaksEtcd: plans[0].kind == .kubernetes)
         let settings = try prepare(&plans, on: external, options)
@@ -118,6 +123,7 @@ enum LabRun {
     }
 
     private static func check(_ plan: SuitePlan, on target: Target) throws(LoadGenError) {
+        try target.check(plan)
         guard plan.kind == .failover, target.respEndpoints.isEmpty else { return }
         throw .cluster(
             "failover writes over RESP, and no member tells an address for that: start the servers with --resp (and "
@@ -176,7 +182,7 @@ enum LabRun {
             plan.isSample ? .captureMachine(dataFolder: folder) : .capture(dataFolder: folder, checkout: checkout)
         let running = external?.running
         var nodes: Int = running?.members.count ?? plan.nodes
-        if case .etcd(let endpoints) = external { nodes = endpoints.count }
+        if case .foreign(_, let endpoints) = external { nodes = endpoints.count }
         // Embedded servers report their facts later, once they run.
         let facts = running?.facts ?? ServerFacts()
         var identity = RunIdentity(

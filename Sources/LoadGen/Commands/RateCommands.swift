@@ -8,14 +8,14 @@ struct SearchCommand: ParsableCommand, LabCommand {
         commandName: "search", abstract: "Finds the highest rate that keeps an objective without a growing queue.",
         discussion: Workload.help)
 
+    @OptionGroup var workload: WorkloadOptions
     @OptionGroup var rate: RateOptions
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .search }
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
-        if options.duration == nil { plan.writeSeconds = 2 }
-        plan.rates = try rate.plan(isSearch: true, rates: nil, plan)
+        try rate.adjust(&plan, workload, options)
     }
 }
 
@@ -27,13 +27,13 @@ struct SweepCommand: ParsableCommand, LabCommand {
     @Option(help: "The rates, per second, separated by commas (default: doubled from --from until one fails).")
     var rates: String?
 
+    @OptionGroup var workload: WorkloadOptions
     @OptionGroup var rate: RateOptions
     @OptionGroup var options: LabOptions
 
     var kind: SuitePlan.Kind { .sweep }
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
-        if options.duration == nil { plan.writeSeconds = 2 }
-        plan.rates = try rate.plan(isSearch: false, rates: rates, plan)
+        try rate.adjust(&plan, workload, options, rates: rates)
     }
 }

@@ -16,7 +16,6 @@ struct RunCommand: ParsableCommand, LabCommand {
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         if options.quick { plan.shorten() }
         if options.duration == nil { plan.writeSeconds = options.quick ? 1 : 5 }
-        plan.warmupSeconds = workload.warmup ?? plan.warmupSeconds
-        plan.workload = try workload.plan(options)
+        try workload.adjust(&plan, options)
     }
 }

@@ -8,13 +8,15 @@ import LoadCore
 struct FailoverPlan: Sendable {
     var fault = LeaderFault.kill
     var trials: Int
-    var writesPerSecond = 1000.0
+    var writesPerSecond = FailoverPlan.writesPerSecondUsual
     /// Undisturbed load before each fault.
     var settleSeconds: Double
     /// Service must be back within this, and a restarted node must have caught up within this.
     var recoverySeconds = 20.0
     var seed: UInt64
-    var connectionsPerEndpoint = OpenLoopPlan.connectionsPerEndpointDefault
+    var connectionsPerEndpoint = OfferedWrites.connectionsUsual
+
+    static let writesPerSecondUsual: Double = 1000
 
     /// The keys reserved for the writes.
     var keys: Range<UInt32> {
@@ -38,7 +40,9 @@ struct FailoverScenario {
     private let cluster: any DisturbableCluster
     private let codec: KeyValueCodec
     private let live: LiveCounters
-    private let control = OpenLoopControl()
+    private let writes: OfferedWrites
+    /// Whether any fault was injected.
+    private var hasStruck: Bool = false
     private var random: SeededRandom
 
     /// Keys of failover runs begin here, above those of the write scenario.
@@ -56,14 +60,14 @@ struct FailoverScenario {
         self.codec = codec
         self.live = live
         random = SeededRandom(seed: plan.seed, stream: 77)
+        writes = OfferedWrites(
+            cluster.respEndpoints, connections: plan.connectionsPerEndpoint, perSecond: plan.writesPerSecond,
+            keys: plan.keys, codec: codec)
     }
 
     mutating func run(progress: Progress) throws(LoadGenError) -> FailoverOutcome {
-        let loop = OpenLoopPlan(
-            endpoints: cluster.respEndpoints, connectionsPerEndpoint: plan.connectionsPerEndpoint,
-            writesPerSecond: plan.writesPerSecond, keys: plan.keys)
         let started = MonotonicClock.now()
-        let load = OpenLoopThread(loop, codec: codec, control: control, live: live)
+        let load = writes.start(live: live)
         var trials: [FailoverResult.Trial] = []
         var failure: LoadGenError?
         do throws(LoadGenError) {
@@ -77,7 +81,8 @@ struct FailoverScenario {
         }
         let loaded = try load.finish()
         let seconds = MonotonicClock.seconds(from: started, to: MonotonicClock.now())
-        if let failure { throw failure }
+        // A cluster that answers, but too slowly, has no trials. What it acknowledged is still read back.
+        if let failure, hasStruck || failure != tooSlow || loaded.result.all.completed == 0 { throw failure }
         return outcome(loaded, trials, seconds)
     }
 
@@ -94,6 +99,7 @@ struct FailoverScenario {
         let others = cluster.probes.indices.filter { $0 != victim }.map { cluster.probes[$0] }
         let watch = LeadershipWatch(others, leader: leader.report.leader)
         defer { _ = watch.stop(struck: 0) }
+        hasStruck = true
         let struck = try cluster.inject(plan.fault, at: victim)
         let replaced = plan.fault.leavesNodeTalking ? try waitForSuccessor(of: victim, since: struck) : nil
         var caughtUp = isRestart ? try bringBack(victim, struck: struck, recorder) : nil
@@ -103,7 +109,7 @@ struct FailoverScenario {
         let phases = watch.stop(struck: struck)
         let successor = cluster.leader().map { cluster.names[$0.index] } ?? "nobody"
         let since: UInt64 = struck - min(struck, 1_000_000_000)
-        let acknowledged = control.acknowledgements(since: since)
+        let acknowledged = writes.control.acknowledgements(since: since)
         let timeline: AcknowledgementTimeline = AcknowledgementTimeline(acknowledged.map(\.completed))
         let gap = timeline.gap(afterFaultAt: struck, observedUntil: observed)
         let first = acknowledged.filter { $0.due >= struck }.map(\.completed).min()
@@ -171,35 +177,35 @@ struct FailoverScenario {
             try cluster.checkAlive()
             let now = MonotonicClock.now()
             if now >= since + span {
-                let recent = control.acknowledgements(since: now - span).count { $0.due >= since }
+                let recent = writes.control.acknowledgements(since: now - span).count { $0.due >= since }
                 if Double(recent) >= plan.writesPerSecond * seconds * FailoverScenario.restoredShare { return }
             }
             MonotonicClock.sleep(seconds: 0.005)
         }
+        guard hasStruck else { throw tooSlow }
         throw LoadGenError.cluster(
             "writes did not come back to \(NumberText.rate(plan.writesPerSecond))/s within "
                 + "\(NumberText.fixed(plan.recoverySeconds, 0)) s\n" + cluster.logTails())
     }
 
+    var tooSlow: LoadGenError {
+        .cluster(
+            "even without a fault the cluster does not take \(NumberText.rate(plan.writesPerSecond)) writes/s: the "
+                + "machine is too busy or too slow (see doctor)")
+    }
+
     private func outcome(
-        _ loop: OpenLoopOutcome, _ trials: [FailoverResult.Trial], _ seconds: Double
+        _ loop: OfferedWrites.Outcome, _ trials: [FailoverResult.Trial], _ seconds: Double
     ) -> FailoverOutcome {
-        let rate = Double(loop.counts.ok) / seconds
-        var result = ScenarioResult(
-            scenario: "failover", operation: "put",
-            title: "SET over RESP to all nodes, \(codec.valueBytes) B values, \(plan.fault.victim) \(plan.fault.deed) "
-                + "\(trials.count) times; latency from the intended start, retries included",
-            loop: .open, clients: cluster.respEndpoints.count * plan.connectionsPerEndpoint,
-            windowSeconds: seconds, counts: loop.counts, operationsPerSecond: rate,
-            payloadBytesPerSecond: rate * Double(KeyValueCodec.keyBytes + codec.valueBytes))
-        result.offeredPerSecond = plan.writesPerSecond
-        result.response = LatencySummary(loop.response)
+        let title =
+            "SET over RESP to all nodes, \(codec.sizes.sizeText) values, \(plan.fault.victim) \(plan.fault.deed) "
+            + "\(trials.count) times; latency from the intended start, retries included"
         return FailoverOutcome(
-            result: result,
+            result: writes.row(loop, scenario: "failover", title: title, seconds: seconds),
             failover: FailoverResult(
                 fault: plan.fault.rawValue, offeredPerSecond: plan.writesPerSecond, trials: trials),
-            ledger: loop.ledger, latenessSeconds: Double(loop.lateness.value(at: 0.99)) / 1e9,
-            firstError: loop.firstError)
+            ledger: loop.ledger, latenessSeconds: Double(loop.result.all.lateness.value(at: 0.99)) / 1e9,
+            firstError: loop.result.firstError)
     }
 
     private func line(_ trial: FailoverResult.Trial) -> String {

@@ -73,7 +73,9 @@ private final class GroupBoard: Sendable {
         if let error { failed(error, isCounted: now >= window.lowerBound) }
         state.withLock { state in
             state.openCommits -= 1
-            if state.service.record(from: start, to: now, in: window), error == nil { state.counts.ok += 1 }
+            // A stall across the window's end must show in the latencies.
+            if now >= window.lowerBound { state.service.record(now - start) }
+            if window.contains(now), error == nil { state.counts.ok += 1 }
         }
     }
 
@@ -231,6 +233,6 @@ extension Suite {
             report.scenarios.append(result)
             checkOutcomes(result, firstError)
         }
-        if let commits = results.last { add(commits, firstError) }
+        if let commits = results.last { add(commits, firstError: firstError) }
     }
 }

@@ -1,138 +1,235 @@
-// Ingest: record batches to every partition of one topic at once, pipelined to each partition's leader over gRPC. Every
-// batch is different and computed from its number; what was acknowledged goes into a ledger per partition.
+// Ingest: record batches to every partition of some topics at once, by gRPC or by Kafka's protocol. Every batch is
+// different and computed from its number; what was acknowledged goes into a ledger per partition.
 import Base
 import LabKit
 package import LoadCore
+import Records
 import StrataClient
-import Synchronization
 
 struct IngestPlan: Sendable {
+    /// How the batches travel, and who makes the topics.
+    enum Client: Sendable {
+        case grpc, kafka
+        /// Brokers of which only Kafka's protocol is known.
+        case foreignKafka
+    }
+
     var endpoints: [String]
+    /// The first topic's name. Further ones have a number before it.
     var topic: String
+    /// Of each topic.
     var partitions: UInt32 = 6
-    /// Replicas per partition; nil for the cluster's default.
-    var replicas: UInt32?
-    /// Topic settings, by name.
-    var settings: [String: String] = [:]
-    /// Names the row.
-    var scenario = "ingest"
-    var recordBytes = 100
-    var recordsPerBatch = 1000
-    /// The acknowledgement level of each batch.
-    var acks = Acks.quorum
-    /// The limit of queued and sent batches per partition.
-    var batchesInFlight = 6
     var warmupSeconds: Double
     var windowSeconds: Double
     var seed: UInt64
     /// The timestamp of all records, in milliseconds since 1970.
     var timestamp: Int64
-    /// The pause between two batches of a partition, for loads that should not saturate.
-    var pause = Duration.zero
-    /// Checked before each batch; true ends the load early.
-    var isStopped: @Sendable () -> Bool = { false }
+    var topicCount: Int = 1
+    var client: Client = .grpc
+    /// Replicas per partition; nil for the cluster's default.
+    var replicas: UInt32?
+    /// Topic settings, by name.
+    var settings: [String: String] = [:]
+    var shape: BatchShape = BatchShape(records: 1000)
+    var acks: ProducerAcks = .quorum
+    /// For each partition.
+    var batchesInFlight: Int = 6
+    /// Readers of each partition that must have a batch before it is done.
+    var readers: Int = 0
+    var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
+
+    /// For each partition of an open loop.
+    static let batchesInFlightPaced: Int = 16
+
+    var topics: [String] { (0..<topicCount).map { $0 == 0 ? topic : "t\($0)-\(topic)" } }
+
+    /// The partitions of all topics.
+    var logs: [TopicWire.Log] {
+        topics.flatMap { topic in (0..<partitions).map { (topic, $0) } }.enumerated().map { index, place in
+            let codec = IngestCodec(
+                seed: seed, log: index, partitions: Int(partitions), shape: shape, timestamp: timestamp)
+            return TopicWire.Log(topic: place.0, partition: place.1, codec: codec)
+        }
+    }
 
     /// Describes the load for a result's title.
-    var title: String { "\(recordBytes) B records, batches of \(recordsPerBatch), acks=\(acks.rawValue)" }
-
-    func producer(
-        _ client: StrataClient, _ partition: UInt32, completion: @escaping PartitionProducer.Completion
-    ) -> PartitionProducer {
-        PartitionProducer(
-            client, topic: topic, partition: partition,
-            acks: acks == .quorum ? .quorum : acks == .leader ? .leader : .none, batchesMax: batchesInFlight,
-            completion: completion)
+    func title(isPaced: Bool) -> String {
+        var parts = ["\(shape.recordBytes.sizeText) records", "batches of \(shape.records)"]
+        if shape.keys > 0 { parts.append("\(NumberText.grouped(UInt64(shape.keys))) keys") }
+        if shape.compression != .none { parts.append("\(shape.compression) on half-random values") }
+        let places = NumberText.counted(Int(partitions), "partition")
+        parts.append(topicCount > 1 ? "\(topicCount) topics of \(places)" : places)
+        let inFlight = batchesInFlight == 1 ? "1 batch" : "\(batchesInFlight) batches"
+        parts += [isPaced ? "Poisson arrivals" : "\(inFlight) in flight each", "acks=\(acks.rawValue)"]
+        if client != .grpc { parts.append("Kafka's protocol") }
+        let until =
+            readers == 0 ? "it is acknowledged" : readers == 1 ? "a reader has it" : "\(readers) readers have it"
+        var title = parts.joined(separator: ", ")
+        title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is a batch's"
+        if let replicas { title += "; replicas: \(replicas)" }
+        for (name, value) in settings.sorted(by: { $0.key < $1.key }) { title += "; \(name)=\(value)" }
+        return title
     }
 
-    func batchProducer(
-        _ client: StrataClient, _ partition: UInt32, completion: @escaping BatchCompletion
-    ) -> any BatchProducer {
-        producer(client, partition) { completion($0, $1.map(\.baseOffset)) }
+    func kafka() throws(LoadGenError) -> KafkaDriver {
+        KafkaDriver(bootstrap: try endpoints.map(SocketAddress.init(parsing:)), access: ClusterAccess.current)
     }
 
-    func codec(_ partition: UInt32) -> IngestCodec {
-        IngestCodec(
-            seed: seed, partition: partition, recordBytes: recordBytes, recordsPerBatch: recordsPerBatch,
-            timestamp: timestamp)
-    }
-}
-
-/// One partition under load; shared by the task that sends and the connection that answers.
-private final class IngestPartition: Sendable {
-    struct State {
-        var ledger = IngestLedger()
-        var sentAt: [UInt64: UInt64] = [:]
-        var service = LatencyHistogram()
-        var counts = OperationCounts()
-        var firstError: String?
+    /// A client for batches, which the caller closes.
+    func connect(timeoutSeconds: Double) throws(LoadGenError) -> any BatchClient {
+        guard client == .grpc else { return try kafka() }
+        var options = ClientOptions()
+        options.requestTimeout = .seconds(timeoutSeconds)
+        do throws(ClientError) {
+            return try ClusterAccess.current.client(endpoints: endpoints, options: options)
+        } catch {
+            throw .cluster("\(error)")
+        }
     }
 
-    let state = Mutex(State())
-    private let window: Range<UInt64>
-    private let live: LiveCounters
-    private let recordsPerBatch: UInt64
-
-    init(window: Range<UInt64>, live: LiveCounters, recordsPerBatch: Int) {
-        self.window = window
-        self.live = live
-        self.recordsPerBatch = UInt64(recordsPerBatch)
+    /// Returns when every partition has a leader.
+    func createTopics() async throws {
+        for topic in topics {
+            guard client != .foreignKafka else {
+                try await kafka().create(
+                    topic, partitions: partitions, replicas: replicas.map(Int.init), settings: settings)
+                continue
+            }
+            try await withStrataClient(endpoints) {
+                try await $0.createTopic(topic, partitions: partitions, replicationFactor: replicas, settings: settings)
+            }
+        }
+        try await waitForLeaders()
     }
 
-    func began(_ batch: UInt64) {
-        let now = MonotonicClock.now()
-        state.withLock { $0.sentAt[batch] = now }
-    }
-
-    func completed(_ batch: UInt64, _ result: Result<UInt64, ClientError>) {
-        let now = MonotonicClock.now()
-        state.withLock { state in
-            let sent = state.sentAt.removeValue(forKey: batch) ?? now
-            switch result {
-            case .success(let baseOffset):
-                state.ledger.acknowledge(batch: batch, baseOffset: baseOffset)
-                live.add(ok: recordsPerBatch)
-                live.record(now - sent)
-                if state.service.record(from: sent, to: now, in: window) { state.counts.ok += recordsPerBatch }
-            case .failure(let error) where error.code == .unknown || error.code == .closed:
-                state.ledger.markUnknown(batch: batch)
-                state.counts.unknown += recordsPerBatch
-                live.add(unknown: recordsPerBatch)
-                if state.firstError == nil { state.firstError = error.description }
-            case .failure(let error):
-                state.ledger.markRefused(batch: batch)
-                state.counts.error += recordsPerBatch
-                live.add(error: recordsPerBatch)
-                if state.firstError == nil { state.firstError = error.description }
+    func waitForLeaders() async throws {
+        for topic in topics {
+            guard client != .foreignKafka else {
+                try await kafka().waitForLeaders(topic, partitions: partitions)
+                continue
+            }
+            try await withStrataClient(endpoints) {
+                try await IngestScenario.waitForLeaders(topic, partitions: partitions, $0)
             }
         }
     }
 }
 
-struct IngestOutcome: Sendable {
-    var result: ScenarioResult
+/// The batches of all partitions. In a closed loop a client stays with one partition. In an open loop each batch goes
+/// to a random one, so a partition that stands still soon holds up all, as it does in a producer's buffer.
+struct BatchWriter: LoopWorkload, Sendable {
+    private(set) var logs: [TopicWire.Log]
+    private(set) var ledgers: [IngestLedger]
+    private(set) var failure: LoadGenError?
+    /// A partition takes no batch at all, so the load ends, and its row says why.
+    private(set) var isExhausted: Bool = false
+    private var nextBatch: [UInt64]
+    private var current: [(log: Int, batch: UInt64)] = []
+    private var random: SeededRandom
+    private var isPaced: Bool = false
+
+    init(_ logs: [TopicWire.Log], seed: UInt64) {
+        self.logs = logs
+        ledgers = logs.map { _ in IngestLedger() }
+        nextBatch = logs.map { _ in 0 }
+        random = SeededRandom(seed: seed)
+    }
+
+    mutating func prepare(for plan: LoopPlan) {
+        current = Array(repeating: (0, 0), count: plan.clients)
+        isPaced = plan.pace != nil
+    }
+
+    var scratchBytes: Int { 0 }
+    var weight: Int { logs[0].codec.shape.records }
+
+    mutating func begin(_ client: Int, due: UInt64) -> Int {
+        let log = isPaced ? random.below(logs.count) : client % logs.count
+        current[client] = (log, nextBatch[log])
+        nextBatch[log] += 1
+        if nextBatch[log] == IngestLedger.batchesMax {
+            failure = .failed("a partition got more batches than a run can check; use a shorter --duration")
+        }
+        return 0
+    }
+
+    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        let (log, batch) = current[client]
+        return .produce(log: log, number: batch, batch: logs[log].codec.encode(batch))
+    }
+
+    mutating func complete(_ client: Int, _ reply: Reply) -> Completion {
+        guard case .stored(let offset) = reply else { return .mismatch }
+        let (log, batch) = current[client]
+        ledgers[log].acknowledge(batch: batch, baseOffset: offset)
+        // The readers of the next trial begin here.
+        logs[log].offset = max(logs[log].offset, offset)
+        return .done
+    }
+
+    mutating func abandon(_ client: Int, mayBeApplied: Bool) {
+        let (log, batch) = current[client]
+        if mayBeApplied { ledgers[log].markUnknown(batch: batch) } else { ledgers[log].markRefused(batch: batch) }
+        if ledgers[log].refused.count >= IngestLedger.refusalsMax, ledgers[log].acknowledged.isEmpty {
+            isExhausted = true
+        }
+    }
+}
+
+/// A load on new topics. All its trials write to the same ones.
+struct TopicLoad: Sendable {
+    let plan: IngestPlan
+    private var writer: BatchWriter
+    private var trials: UInt64 = 0
+
+    /// Creates the topics.
+    init(_ plan: IngestPlan) throws(LoadGenError) {
+        self.plan = plan
+        writer = BatchWriter(plan.logs, seed: plan.seed)
+        try Blocking.run { try await plan.createTopics() }
+    }
+
     /// One for each partition.
-    var ledgers: [IngestLedger]
-    var firstError: String?
+    var ledgers: [IngestLedger] { writer.ledgers }
+
+    /// Runs one window on the calling thread.
+    /// - Parameter rate: records per second; nil for a closed loop.
+    mutating func run(
+        rate: Double? = nil, seconds: Double? = nil, control: LoopControl? = nil, live: LiveCounters
+    ) throws(LoadGenError) -> LoopResult {
+        var loop = LoopPlan(
+            clients: writer.logs.count * plan.batchesInFlight, warmupSeconds: plan.warmupSeconds,
+            windowSeconds: seconds ?? plan.windowSeconds)
+        trials += 1
+        loop.pace = rate.map {
+            Pace(arrivals: .poisson(seed: plan.seed &+ trials), perSecond: $0 / Double(plan.shape.records))
+        }
+        (loop.giveUpSeconds, loop.control) = (plan.giveUpSeconds, control)
+        if plan.client != .grpc { try DescriptorLimit.require(connections: writer.logs.count * (1 + plan.readers)) }
+        writer.prepare(for: loop)
+        let client = try plan.connect(timeoutSeconds: plan.giveUpSeconds)
+        let wire = TopicWire(writer.logs, by: client, acks: plan.acks, readers: plan.readers)
+        defer {
+            wire.close()
+            try? Blocking.run { await client.close() }
+        }
+        return try LoadLoop.run(loop, &writer, over: wire, live: live)
+    }
+
+    func row(_ tally: LoopTally, scenario: String, rate: Double? = nil) -> ScenarioResult {
+        ScenarioResult(
+            tally, scenario: scenario, operation: plan.readers > 0 ? "produce to consume" : "produce",
+            title: plan.title(isPaced: rate != nil), clients: writer.logs.count, offered: rate,
+            operationBytes: plan.shape.meanRecordBytes)
+    }
 }
 
 package enum IngestScenario {
     private static let leadersSeconds = 20.0
 
-    static func run(_ plan: IngestPlan, live: LiveCounters) async throws -> IngestOutcome {
-        try await withStrataClient(plan.endpoints) { client in
-            try await createTopic(
-                plan.topic, partitions: plan.partitions, replicas: plan.replicas, settings: plan.settings, client)
-            return try await load(plan, live) { plan.batchProducer(client, $0, completion: $1) }
-        }
-    }
-
     /// Returns when every partition has a leader.
-    /// - Parameter replicas: of each partition; nil for the cluster's default.
-    static func createTopic(
-        _ topic: String, partitions: UInt32, replicas: UInt32? = nil, settings: [String: String] = [:],
-        _ client: StrataClient
-    ) async throws {
-        try await client.createTopic(topic, partitions: partitions, replicationFactor: replicas, settings: settings)
+    static func createTopic(_ topic: String, partitions: UInt32, _ client: StrataClient) async throws {
+        try await client.createTopic(topic, partitions: partitions)
         try await waitForLeaders(topic, partitions: partitions, client)
     }
 
@@ -161,83 +258,5 @@ package enum IngestScenario {
         }
         throw LoadGenError.cluster(
             "not every partition of \(topic) has a leader after \(NumberText.fixed(leadersSeconds, 0)) s")
-    }
-
-    /// Runs the load on a topic that exists.
-    /// - Parameter makeProducer: of a partition.
-    static func load(
-        _ plan: IngestPlan, _ live: LiveCounters,
-        _ makeProducer: (UInt32, @escaping BatchCompletion) -> any BatchProducer
-    ) async throws -> IngestOutcome {
-        let start = MonotonicClock.now() + UInt64(plan.warmupSeconds * 1e9)
-        let window = start..<start + UInt64(plan.windowSeconds * 1e9)
-        let partitions = (0..<plan.partitions).map { _ in
-            IngestPartition(window: window, live: live, recordsPerBatch: plan.recordsPerBatch)
-        }
-        await withTaskGroup(of: Void.self) { group in
-            for (number, partition) in partitions.enumerated() {
-                let codec = plan.codec(UInt32(number))
-                let producer = makeProducer(UInt32(number)) { partition.completed($0, $1) }
-                group.addTask { await producer.run() }
-                group.addTask { await send(producer, partition, codec, plan, until: window.upperBound) }
-            }
-            group.addTask { await show(partitions, live, plan, until: window.upperBound) }
-        }
-        try Interruption.check()
-        return outcome(plan, partitions)
-    }
-
-    private static func send(
-        _ producer: any BatchProducer, _ partition: IngestPartition, _ codec: IngestCodec, _ plan: IngestPlan,
-        until end: UInt64
-    ) async {
-        var batch: UInt64 = 0
-        while MonotonicClock.now() < end, !Interruption.isRequested, !plan.isStopped(),
-            batch < IngestLedger.batchesMax
-        {
-            let bytes = codec.encode(batch)
-            partition.began(batch)
-            do {
-                try await producer.send(bytes, id: batch)
-            } catch {
-                partition.completed(batch, .failure(error as? ClientError ?? ClientError(.unknown, "\(error)")))
-                break
-            }
-            batch += 1
-            if plan.pause > .zero { try? await Task.sleep(for: plan.pause) }
-        }
-        await producer.finish()
-    }
-
-    private static func show(
-        _ partitions: [IngestPartition], _ live: LiveCounters, _ plan: IngestPlan, until end: UInt64
-    ) async {
-        while MonotonicClock.now() < end, !Interruption.isRequested, !plan.isStopped() {
-            live.show(merged(partitions))
-            try? await Task.sleep(for: .milliseconds(250))
-        }
-    }
-
-    private static func merged(_ partitions: [IngestPartition]) -> LatencyHistogram {
-        var service = LatencyHistogram()
-        for partition in partitions { service.merge(partition.state.withLock { $0.service }) }
-        return service
-    }
-
-    private static func outcome(_ plan: IngestPlan, _ partitions: [IngestPartition]) -> IngestOutcome {
-        let counts = partitions.reduce(OperationCounts()) { $0 + $1.state.withLock { $0.counts } }
-        let rate = Double(counts.ok) / plan.windowSeconds
-        var title = "\(plan.recordBytes) B records, batches of \(plan.recordsPerBatch), \(plan.partitions) partitions, "
-        title += "\(plan.batchesInFlight) batches in flight each, acks=\(plan.acks.rawValue); latency is a batch's"
-        if let replicas = plan.replicas { title += "; replicas: \(replicas)" }
-        for (name, value) in plan.settings.sorted(by: { $0.key < $1.key }) { title += "; \(name)=\(value)" }
-        var result = ScenarioResult(
-            scenario: plan.scenario, operation: "produce", title: title, loop: .closed, clients: Int(plan.partitions),
-            windowSeconds: plan.windowSeconds, counts: counts, operationsPerSecond: rate,
-            payloadBytesPerSecond: rate * Double(plan.recordBytes))
-        result.service = LatencySummary(merged(partitions))
-        return IngestOutcome(
-            result: result, ledgers: partitions.map { $0.state.withLock { $0.ledger } },
-            firstError: partitions.lazy.compactMap { $0.state.withLock { $0.firstError } }.first)
     }
 }

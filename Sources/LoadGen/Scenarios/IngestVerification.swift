@@ -2,40 +2,21 @@
 import LabKit
 import LoadCore
 import Records
-import StrataClient
 import Synchronization
 
 enum IngestVerification {
-    private static let requestTimeout = Duration.seconds(30)
+    private static let timeoutSeconds: Double = 30
 
     /// Adds what it finds to `result`.
     static func run(
-        _ plan: IngestPlan, ledgers: [IngestLedger], live: LiveCounters, into result: VerificationResult
-    ) async throws -> VerificationResult {
-        var options = ClientOptions()
-        options.requestTimeout = requestTimeout
-        let client = try ClusterAccess.current.client(endpoints: plan.endpoints, options: options)
-        var result = result
-        do {
-            try await IngestScenario.waitForLeaders(plan.topic, partitions: plan.partitions, client)
-            try await check(plan, ledgers: ledgers, in: client, live, into: &result)
-        } catch {
-            await client.close()
-            throw error
-        }
-        await client.close()
-        return result
-    }
-
-    /// The same by any client, for a topic whose partitions have leaders.
-    static func check(
-        _ plan: IngestPlan, ledgers: [IngestLedger], in source: some BatchSource, _ live: LiveCounters,
-        into result: inout VerificationResult
-    ) async throws {
-        for (number, ledger) in ledgers.enumerated() {
+        _ plan: IngestPlan, ledgers: [IngestLedger], live: LiveCounters, into result: inout VerificationResult
+    ) throws(LoadGenError) {
+        try Blocking.run { try await plan.waitForLeaders() }
+        let client = try plan.connect(timeoutSeconds: timeoutSeconds)
+        defer { try? Blocking.run { await client.close() } }
+        for (log, ledger) in zip(plan.logs, ledgers) {
             try Interruption.check()
-            let found = try await read(plan, UInt32(number), source, live)
-            judge(found, ledger, plan, partition: number, into: &result)
+            judge(try Blocking.run { try await read(log, client, live) }, ledger, log, into: &result)
         }
     }
 
@@ -46,11 +27,10 @@ enum IngestVerification {
     }
 
     private static func read(
-        _ plan: IngestPlan, _ partition: UInt32, _ source: some BatchSource, _ live: LiveCounters
+        _ log: TopicWire.Log, _ source: any BatchClient, _ live: LiveCounters
     ) async throws -> Found {
-        let codec = plan.codec(partition)
         let found = Mutex(Found())
-        try await source.readBatches(topic: plan.topic, partition: partition) { bytes in
+        try await source.readBatches(topic: log.topic, partition: log.partition, following: nil) { bytes in
             try Interruption.check()
             var next: UInt64 = 0
             for view in try RecordBatchView.batches(in: bytes) {
@@ -59,7 +39,7 @@ enum IngestVerification {
                 found.withLock { found in
                     // A resumed stream may deliver a batch again. That is not a duplicate in the log.
                     if let last = found.batches.last?.baseOffset, offset <= last { return }
-                    if let batch = codec.batch(in: view.bytes) {
+                    if let batch = log.codec.number(of: view) {
                         found.batches.append(IngestLedger.Entry(baseOffset: offset, batch: batch))
                     } else {
                         found.foreign.append(offset)
@@ -73,17 +53,17 @@ enum IngestVerification {
     }
 
     private static func judge(
-        _ found: Found, _ ledger: IngestLedger, _ plan: IngestPlan, partition: Int,
+        _ found: Found, _ ledger: IngestLedger, _ log: TopicWire.Log,
         into result: inout VerificationResult
     ) {
-        let records = UInt64(plan.recordsPerBatch)
+        let records = UInt64(log.codec.shape.records)
         let verdict = ledger.judge(found: found.batches)
         result.recordsChecked += verdict.checked * records
         result.recordsLost += UInt64(verdict.lost.count) * records
         result.recordsCorrupt += UInt64(verdict.misplaced.count + found.foreign.count) * records
         result.recordsDuplicated += UInt64(verdict.duplicated.count) * records
         result.unknownFound += verdict.unknownFound * records
-        let name = "\(plan.topic)-\(partition)"
+        let name = "\(log.topic)-\(log.partition)"
         for entry in verdict.lost {
             result.note("\(name): batch \(entry.batch), acknowledged at offset \(entry.baseOffset), is not in the log")
         }

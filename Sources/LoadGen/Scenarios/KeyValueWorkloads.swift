@@ -1,58 +1,89 @@
-// The key-value workloads over RESP: write, read at random, and read everything back. Writers record acknowledgements
-// in a ledger, and readers check every byte against it.
+// The key-value workloads: write, read at random, and read everything back. Writers record acknowledgements in a
+// ledger, and readers check every byte against it.
 import Base
 import LabKit
 package import LoadCore
 
 /// Writes random keys of each client's own range, so that no two clients write the same key.
-package struct KeyValueWriter: ClosedLoopWorkload {
+package struct KeyValueWriter: LoopWorkload, Sendable {
     package let codec: KeyValueCodec
     package private(set) var ledger: KeyValueLedger
     private var random: SeededRandom
     private var current: [(key: UInt32, version: UInt32)]
-    private let clients: Range<Int>
     private let keysPerClient: Int
 
     /// - Parameter keys: divided evenly among `clients`.
     package init(codec: KeyValueCodec, keys: Range<UInt32>, clients: Range<Int>, seed: UInt64) {
         precondition(keys.count >= clients.count, "each client needs at least one key of its own")
         self.codec = codec
-        self.clients = clients
         ledger = KeyValueLedger(keys: keys)
         random = SeededRandom(seed: seed, stream: UInt64(clients.lowerBound))
         current = Array(repeating: (0, 0), count: clients.count)
         keysPerClient = keys.count / clients.count
     }
 
-    package var requestBytesMax: Int { KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes }
-    package var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    package var mustStop: Bool { ledger.isFull }
-    package var isExhausted: Bool { false }
+    package var scratchBytes: Int { codec.scratchBytes }
+    package var failure: LoadGenError? { ledger.failure }
 
-    package mutating func begin(_ client: Int) {
-        let slot = client - clients.lowerBound
-        let key = ledger.keys.lowerBound + UInt32(slot * keysPerClient + random.below(keysPerClient))
-        current[slot] = (key, ledger.issue(key))
+    package mutating func begin(_ client: Int, due: UInt64) -> Int {
+        let key = ledger.keys.lowerBound + UInt32(client * keysPerClient + random.below(keysPerClient))
+        current[client] = (key, ledger.issue(key))
+        return 0
     }
 
-    package func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let (key, version) = current[client - clients.lowerBound]
-        return RESPRequest.set(
-            into: buffer, keyCount: KeyValueCodec.keyBytes, valueCount: codec.valueBytes,
-            key: { codec.writeKey(key, into: $0) }, value: { codec.writeValue(key: key, version: version, into: $0) })
+    package func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        codec.put(current[client].key, version: current[client].version, in: scratch)
     }
 
-    package mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
-        guard reply.kind == .status else { return false }
-        let (key, version) = current[client - clients.lowerBound]
-        ledger.acknowledge(key, version: version)
-        return true
+    package mutating func complete(_ client: Int, _ reply: Reply) -> Completion {
+        guard case .stored = reply else { return .mismatch }
+        ledger.acknowledge(current[client].key, version: current[client].version)
+        return .done
     }
 
     package mutating func abandon(_ client: Int, mayBeApplied: Bool) {
-        guard mayBeApplied else { return }
-        let (key, version) = current[client - clients.lowerBound]
-        ledger.markUnknown(key, version: version)
+        if mayBeApplied { ledger.markUnknown(current[client].key, version: current[client].version) }
+    }
+}
+
+/// Writes each key once, so a second attempt of a write that may have been applied changes nothing.
+package struct NewKeyWriter: LoopWorkload, Sendable {
+    package private(set) var ledger: KeyValueLedger
+    private let codec: KeyValueCodec
+    private var nextKey: UInt32
+    private var current: [UInt32]
+
+    package init(codec: KeyValueCodec, keys: Range<UInt32>, clients: Int) {
+        self.codec = codec
+        ledger = KeyValueLedger(keys: keys)
+        nextKey = keys.lowerBound
+        current = Array(repeating: 0, count: clients)
+    }
+
+    package var scratchBytes: Int { codec.scratchBytes }
+    package var isExhausted: Bool { nextKey == ledger.keys.upperBound }
+
+    package mutating func begin(_ client: Int, due: UInt64) -> Int {
+        current[client] = nextKey
+        _ = ledger.issue(nextKey)
+        nextKey += 1
+        return 0
+    }
+
+    package func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        codec.put(current[client], version: 1, in: scratch)
+    }
+
+    package mutating func complete(_ client: Int, _ reply: Reply) -> Completion {
+        guard case .stored = reply else { return .mismatch }
+        ledger.acknowledge(current[client], version: 1)
+        return .done
+    }
+
+    package func mayRepeat(_ client: Int) -> Bool { true }
+
+    package mutating func abandon(_ client: Int, mayBeApplied: Bool) {
+        if mayBeApplied { ledger.markUnknown(current[client], version: 1) }
     }
 }
 
@@ -65,11 +96,23 @@ package struct ReadFindings: Sendable {
     package var examples: [String] = []
 
     /// - Parameter before: the acknowledged version when the read began. Pass it if writes run concurrently.
+    /// - Returns: `mismatch` unless the reply is that of a read.
     package mutating func judge(
-        _ key: UInt32, _ reply: RESPReply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil
+        _ key: UInt32, _ reply: Reply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil
+    ) -> Completion {
+        switch reply {
+        case .value(let value): judge(key, isPresent: true, codec.version(of: key, in: value), ledger, codec, before)
+        case .missing where ledger.mayHaveExpired(key, at: MonotonicClock.now()): checked += 1
+        case .missing: judge(key, isPresent: false, nil, ledger, codec, before)
+        default: return .mismatch
+        }
+        return .done
+    }
+
+    private mutating func judge(
+        _ key: UInt32, isPresent: Bool, _ version: UInt32?, _ ledger: KeyValueLedger, _ codec: KeyValueCodec,
+        _ before: UInt32?
     ) {
-        let isPresent = reply.kind == .bulk
-        let version = isPresent ? codec.version(of: key, in: reply.payload) : nil
         checked += 1
         let finding =
             before.map { ledger.judge(key, present: isPresent, version: version, since: $0) }
@@ -99,86 +142,70 @@ package struct ReadFindings: Sendable {
 }
 
 /// Reads random keys that were written before.
-package struct KeyValueReader: ClosedLoopWorkload {
+package struct KeyValueReader: LoopWorkload, Sendable {
     package let codec: KeyValueCodec
     package let ledger: KeyValueLedger
     package private(set) var findings = ReadFindings()
     private var random: SeededRandom
     private var current: [UInt32]
-    private let clients: Range<Int>
 
     package init(codec: KeyValueCodec, ledger: KeyValueLedger, clients: Range<Int>, seed: UInt64) {
         precondition(!ledger.written.isEmpty, "reads need keys that were written")
         self.codec = codec
         self.ledger = ledger
-        self.clients = clients
         random = SeededRandom(seed: seed, stream: UInt64(clients.lowerBound))
         current = Array(repeating: 0, count: clients.count)
     }
 
-    package var requestBytesMax: Int { KeyValueCodec.keyBytes + RESPRequest.overheadBytes }
-    package var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    package var mustStop: Bool { false }
-    package var isExhausted: Bool { false }
+    package var scratchBytes: Int { KeyValueCodec.keyBytes }
 
-    package mutating func begin(_ client: Int) {
-        current[client - clients.lowerBound] = ledger.written[random.below(ledger.written.count)]
+    package mutating func begin(_ client: Int, due: UInt64) -> Int {
+        current[client] = ledger.written[random.below(ledger.written.count)]
+        return 0
     }
 
-    package func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let key = current[client - clients.lowerBound]
-        return RESPRequest.get(into: buffer, keyCount: KeyValueCodec.keyBytes) { codec.writeKey(key, into: $0) }
+    package func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        codec.get(current[client], in: scratch)
     }
 
-    package mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
-        guard reply.kind == .bulk || reply.kind == .null else { return false }
-        findings.judge(current[client - clients.lowerBound], reply, ledger, codec)
-        return true
+    package mutating func complete(_ client: Int, _ reply: Reply) -> Completion {
+        findings.judge(current[client], reply, ledger, codec)
     }
 
-    package mutating func abandon(_ client: Int, mayBeApplied: Bool) {}
+    package func abandon(_ client: Int, mayBeApplied: Bool) {}
 }
 
 /// Reads every touched key of several ledgers once. A read that fails is asked again until the loop's time is up.
-struct KeyValueVerifier: ClosedLoopWorkload {
+struct KeyValueVerifier: LoopWorkload, Sendable {
     let codec: KeyValueCodec
     private let ledgers: [KeyValueLedger]
     private(set) var findings = ReadFindings()
     /// Keys still to be read, with the ledger that knows of them.
     private(set) var pending: [(ledger: Int, key: UInt32)]
     private var current: [(ledger: Int, key: UInt32)]
-    private let clients: Range<Int>
 
-    init(codec: KeyValueCodec, ledgers: [KeyValueLedger], clients: Range<Int>) {
+    init(codec: KeyValueCodec, ledgers: [KeyValueLedger], clients: Int) {
         self.codec = codec
         self.ledgers = ledgers
-        self.clients = clients
         pending = ledgers.indices.flatMap { ledger in ledgers[ledger].touched.map { (ledger, $0) } }
-        current = Array(repeating: (0, 0), count: clients.count)
+        current = Array(repeating: (0, 0), count: clients)
     }
 
-    var requestBytesMax: Int { KeyValueCodec.keyBytes + RESPRequest.overheadBytes }
-    var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    var mustStop: Bool { false }
+    var scratchBytes: Int { KeyValueCodec.keyBytes }
     var isExhausted: Bool { pending.isEmpty }
 
-    mutating func begin(_ client: Int) {
-        current[client - clients.lowerBound] = pending.removeLast()
+    mutating func begin(_ client: Int, due: UInt64) -> Int {
+        current[client] = pending.removeLast()
+        return 0
     }
 
-    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let key = current[client - clients.lowerBound].key
-        return RESPRequest.get(into: buffer, keyCount: KeyValueCodec.keyBytes) { codec.writeKey(key, into: $0) }
+    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        codec.get(current[client].key, in: scratch)
     }
 
-    mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
-        guard reply.kind == .bulk || reply.kind == .null else { return false }
-        let (ledger, key) = current[client - clients.lowerBound]
-        findings.judge(key, reply, ledgers[ledger], codec)
-        return true
+    mutating func complete(_ client: Int, _ reply: Reply) -> Completion {
+        findings.judge(current[client].key, reply, ledgers[current[client].ledger], codec)
     }
 
-    mutating func abandon(_ client: Int, mayBeApplied: Bool) {
-        pending.append(current[client - clients.lowerBound])
-    }
+    mutating func abandon(_ client: Int, mayBeApplied: Bool) { pending.append(current[client]) }
 }

@@ -20,47 +20,43 @@ package struct ProtocolTrial: Sendable {
     /// - Parameter settings: of the topic.
     package init(partitions: UInt32, settings: [String: String], seconds: Double, seed: UInt64) {
         let now: Int64 = WallTime.now().milliseconds
-        plan = IngestPlan(
+        var plan = IngestPlan(
             endpoints: [], topic: "loadgen-\(now)-\(UInt32.random(in: 0...UInt32.max))", partitions: partitions,
-            settings: settings, warmupSeconds: 0.5, windowSeconds: seconds, seed: seed, timestamp: now)
+            warmupSeconds: 0.5, windowSeconds: seconds, seed: seed, timestamp: now)
+        plan.settings = settings
+        self.plan = plan
     }
 
     /// Leaves the topic in the cluster.
-    package func run(grpc endpoints: [String]) async throws -> Outcome {
-        try await withStrataClient(endpoints) { (client: StrataClient) in
-            try await IngestScenario.createTopic(
-                plan.topic, partitions: plan.partitions, settings: plan.settings, client)
-            return try await measure(client) { plan.batchProducer(client, $0, completion: $1) }
-        }
-    }
+    package func run(grpc endpoints: [String]) async throws -> Outcome { try await measure(endpoints, .grpc) }
 
     /// Removes the topic afterwards.
-    /// - Parameter brokers: the size of a cluster that has just started, and may not list all its brokers yet.
+    /// - Parameter brokers: the size of a cluster of Strata that has just started.
     package func run(kafka driver: KafkaDriver, brokers: Int? = nil) async throws -> Outcome {
-        try await driver.withTopic(plan.topic, partitions: plan.partitions, brokers: brokers, settings: plan.settings) {
-            try await measure(driver) {
-                KafkaProducer(
-                    driver, topic: plan.topic, partition: $0, batchesMax: plan.batchesInFlight, completion: $1)
-            }
+        ClusterAccess.current = driver.access
+        let outcome = try await measure(driver.bootstrap.map(\.description), brokers == nil ? .foreignKafka : .kafka)
+        try await driver.remove(plan.topic)
+        return outcome
+    }
+
+    private func measure(_ endpoints: [String], _ client: IngestPlan.Client) async throws -> Outcome {
+        var plan = plan
+        (plan.endpoints, plan.client) = (endpoints, client)
+        return try await withCheckedThrowingContinuation { [plan] continuation in
+            WorkerThread(name: "load") { continuation.resume(with: Result { try Self.measure(plan) }) }
         }
     }
 
-    private func measure(
-        _ source: some BatchSource, _ producer: (UInt32, @escaping BatchCompletion) -> any BatchProducer
-    ) async throws -> Outcome {
-        let live: LiveCounters = LiveCounters()
-        let written: IngestOutcome = try await IngestScenario.load(plan, live, producer)
-        let reads: ReadScenarioPlan = ReadScenarioPlan(
-            endpoints: [], topic: plan.topic, partitions: plan.partitions, recordBytes: plan.recordBytes,
-            form: .batches, secondsMax: plan.windowSeconds)
-        let begun: UInt64 = MonotonicClock.now()
-        let count: UInt64 = try await ReadScenario.readBatches(
-            reads, source, until: begun + UInt64(reads.secondsMax * 1e9), live)
-        let seconds: Double = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
-        var verification: VerificationResult = VerificationResult(afterRestart: false)
-        try await IngestVerification.check(plan, ledgers: written.ledgers, in: source, live, into: &verification)
+    private static func measure(_ plan: IngestPlan) throws -> Outcome {
+        let live = LiveCounters()
+        var load = try TopicLoad(plan)
+        let written = try load.run(live: live)
+        let reads = ReadScenarioPlan(ingest: plan, form: .batches, secondsMax: plan.windowSeconds)
+        let read = try Blocking.run { try await ReadScenario.run(reads, live: live) }
+        var verification = VerificationResult(afterRestart: false)
+        try IngestVerification.run(plan, ledgers: load.ledgers, live: live, into: &verification)
         return Outcome(
-            ingest: written.result, firstError: written.firstError, recordsReadPerSecond: Double(count) / seconds,
-            verification: verification)
+            ingest: load.row(written.all, scenario: "ingest"), firstError: written.firstError,
+            recordsReadPerSecond: read.operationsPerSecond, verification: verification)
     }
 }

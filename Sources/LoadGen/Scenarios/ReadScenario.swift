@@ -12,10 +12,8 @@ struct ReadScenarioPlan: Sendable {
         case records, batches
     }
 
-    var endpoints: [String]
-    var topic: String
-    var partitions: UInt32
-    var recordBytes: Int
+    /// What was written.
+    var ingest: IngestPlan
     var form: Form
     /// Reading ends earlier at the topic's end.
     var secondsMax: Double
@@ -28,29 +26,43 @@ enum ReadScenario {
     static func run(_ plan: ReadScenarioPlan, live: LiveCounters) async throws -> ScenarioResult {
         let begun = MonotonicClock.now()
         let end = begun + UInt64(plan.secondsMax * 1e9)
-        let count = try await withStrataClient(plan.endpoints) { client in
-            switch plan.form {
-            case .records: try await readRecords(plan, client, until: end, live)
-            case .batches: try await readBatches(plan, client, until: end, live)
+        let ingest = plan.ingest
+        let count: UInt64
+        switch plan.form {
+        case .records:
+            count = try await withStrataClient(ingest.endpoints) { client in
+                var count: UInt64 = 0
+                for topic in ingest.topics where MonotonicClock.now() < end {
+                    count += try await readRecords(topic, ingest.shape, client, until: end, live)
+                }
+                return count
             }
+        case .batches:
+            let client = try ingest.connect(timeoutSeconds: ingest.giveUpSeconds)
+            let reading = await Task { try await readBatches(ingest, client, until: end, live) }.result
+            await client.close()
+            count = try reading.get()
         }
         try Interruption.check()
         let seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
         let rate = Double(count) / seconds
         let how =
-            plan.form == .records ? "records(of:from:), one reader" : "consumeBatches, one reader for each partition"
+            plan.form == .records
+            ? "records(of:from:), one reader"
+            : "\(ingest.client == .grpc ? "consumeBatches" : "Kafka's Fetch"), one reader for each partition"
+        let partitions = NumberText.counted(Int(ingest.partitions) * ingest.topicCount, "partition")
         return ScenarioResult(
             scenario: "consume_\(plan.form.rawValue)", operation: "consume",
-            title: "\(how); \(plan.recordBytes) B records of \(plan.partitions) partitions", loop: .closed, clients: 1,
+            title: "\(how); \(ingest.shape.recordBytes.sizeText) records of \(partitions)", loop: .closed, clients: 1,
             windowSeconds: seconds, counts: OperationCounts(ok: count), operationsPerSecond: rate,
-            payloadBytesPerSecond: rate * Double(plan.recordBytes))
+            payloadBytesPerSecond: rate * Double(ingest.shape.meanRecordBytes))
     }
 
     private static func readRecords(
-        _ plan: ReadScenarioPlan, _ client: StrataClient, until end: UInt64, _ live: LiveCounters
+        _ topic: String, _ shape: BatchShape, _ client: StrataClient, until end: UInt64, _ live: LiveCounters
     ) async throws -> UInt64 {
         var (count, bytes) = (UInt64(0), 0)
-        for try await record in client.records(of: plan.topic, from: .earliest, options: ReadOptions(follows: false)) {
+        for try await record in client.records(of: topic, from: .earliest, options: ReadOptions(follows: false)) {
             count += 1
             bytes += record.value?.count ?? 0
             guard count.isMultiple(of: recordsPerLook) else { continue }
@@ -58,8 +70,9 @@ enum ReadScenario {
             if MonotonicClock.now() >= end || Interruption.isRequested { break }
         }
         live.add(ok: count % recordsPerLook)
-        guard bytes == Int(count) * plan.recordBytes else {
-            throw LoadGenError.failed("\(count) records of \(plan.topic) had \(bytes) bytes of values")
+        guard (Int(count) * shape.recordBytes.lowerBound...Int(count) * shape.recordBytes.upperBound).contains(bytes)
+        else {
+            throw LoadGenError.failed("\(count) records of \(topic) had \(bytes) bytes of values")
         }
         return count
     }
@@ -69,14 +82,14 @@ enum ReadScenario {
         let records = Atomic<UInt64>(0)
     }
 
-    static func readBatches(
-        _ plan: ReadScenarioPlan, _ source: some BatchSource, until end: UInt64, _ live: LiveCounters
+    private static func readBatches(
+        _ plan: IngestPlan, _ source: any BatchClient, until end: UInt64, _ live: LiveCounters
     ) async throws -> UInt64 {
         let count = RecordCount()
         try await withThrowingDiscardingTaskGroup { group in
-            for partition in 0..<plan.partitions {
+            for (topic, partition) in plan.topics.flatMap({ topic in (0..<plan.partitions).map { (topic, $0) } }) {
                 group.addTask {
-                    try await source.readBatches(topic: plan.topic, partition: partition) { bytes in
+                    try await source.readBatches(topic: topic, partition: partition, following: nil) { bytes in
                         let batches = try RecordBatchView.batches(in: bytes)
                         let records = batches.reduce(UInt64(0)) { $0 + UInt64($1.count) }
                         count.records.add(records, ordering: .relaxed)

@@ -80,7 +80,8 @@ package enum RecordScenario {
                 live.add(ok: 1)
                 live.record(now - begun)
                 box.tally.withLock { tally in
-                    if tally.service.record(from: begun, to: now, in: window) { tally.counts.ok += 1 }
+                    if now >= window.lowerBound { tally.service.record(now - begun) }
+                    if window.contains(now) { tally.counts.ok += 1 }
                 }
                 begun = now
             } catch {

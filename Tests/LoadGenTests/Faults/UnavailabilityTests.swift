@@ -169,13 +169,11 @@ import Testing
         let standstill = milliseconds(300)..<milliseconds(500) + bound
         let servers = try SimulatedServers(
             .init(answerTime: { standstill.contains($0.time) ? standstill.upperBound : $0.time + milliseconds(1) }))
-        let control = OpenLoopControl()
-        _ = try OpenLoop.run(
-            servers.openLoop(writes: 500, perSecond: 200, connections: 4),
-            codec: KeyValueCodec(seed: 3, valueBytes: 32), control: control, live: LiveCounters())
+        let load = servers.openLoop(writes: 500, perSecond: 200, connections: 4)
+        _ = try load.run()
         let (started, observedUntil) = (SimulatedServers.start, servers.now())
         let (from, until) = (started + standstill.lowerBound, started + standstill.upperBound)
-        let acknowledged = control.acknowledgements(since: started).map(\.completed)
+        let acknowledged = load.control.acknowledgements(since: started).map(\.completed)
         let span = FaultSpan(
             fault: .kill, target: .leader, nodes: ["node1"], from: from, until: until, recovered: until)
         var result = ChaosResult(seed: 1)

@@ -197,8 +197,8 @@ private final class MemoryStore: EtcdChannel {
         let load = try load()
         store.fault = fault
         let outcome = try load.run(updates)
-        #expect(outcome.firstError == "status 14")
-        #expect(outcome.calls.counts.unknown == (fault == .refusesRead ? 0 : 1))
+        #expect(outcome.firstError == (fault == .refusesRead ? "status 14" : nil))
+        #expect(outcome.calls.counts.retries == (fault == .refusesRead ? 0 : 1) && outcome.calls.counts.unknown == 0)
         #expect(outcome.lists.counts.error == (fault == .refusesRead ? 1 : 0))
         #expect(load.wrongEvents.count == 0)
         try load.readBack()

@@ -20,17 +20,6 @@ private func parse(_ text: String) -> RESPParse {
     return text.hasPrefix("H") ? HTTPReplyParser.parse(all) : NATSReplyParser.parse(all)
 }
 
-private func request(_ workload: some ClosedLoopWorkload, client: Int = 0) -> String {
-    withUnsafeTemporaryAllocation(byteCount: workload.requestBytesMax, alignment: 16) { buffer in
-        let count = workload.compose(client, into: buffer)
-        return String(decoding: buffer[..<count], as: UTF8.self)
-    }
-}
-
-private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
-    Array(text.utf8).withUnsafeBytes { use(RESPReply(kind: .bulk, payload: $0, byteCount: $0.count)) }
-}
-
 @Suite(.shared) struct PeerProtocolTests {
     /// A reply is found only when its last byte is there, and says how long it is.
     @Test(arguments: [
@@ -68,65 +57,6 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
         }
     }
 
-    /// Keys and values reach etcd as Base64 in JSON, and come back as the bytes that the readers check.
-    @Test func etcdGetsTheSameKeysAndValues() throws {
-        let codec = KeyValueCodec(seed: 3, valueBytes: 64)
-        var writer = HTTPWorkload(KeyValueWriter(codec: codec, keys: 0..<1, clients: 0..<1, seed: 1), driver: .etcd)
-        writer.begin(0)
-        let put = request(writer)
-        #expect(put.hasPrefix("POST /v3/kv/put HTTP/1.1\r\n"))
-        let body = try #require(put.range(of: "\r\n\r\n").map { put[$0.upperBound...] })
-        #expect(put.contains("Content-Length: \(body.utf8.count)\r\n"))
-        let fields = try #require(try JSONSerialization.jsonObject(with: Data(body.utf8)) as? [String: String])
-        #expect(fields["key"].flatMap { Data(base64Encoded: $0) } == Data(codec.keyText(0).utf8))
-        let value = try #require(fields["value"])
-        #expect(bulk("{\"header\":{\"revision\":\"2\"}}") { writer.complete(0, $0) })
-
-        let inner = KeyValueReader(codec: codec, ledger: writer.inner.ledger, clients: 0..<1, seed: 1)
-        var reader = HTTPWorkload(inner, driver: .etcd)
-        reader.begin(0)
-        #expect(request(reader).hasPrefix("POST /v3/kv/range HTTP/1.1\r\n"))
-        #expect(bulk("{\"kvs\":[{\"key\":\"a\",\"value\":\"\(value)\"}],\"count\":\"1\"}") { reader.complete(0, $0) })
-        #expect(reader.inner.findings.checked == 1 && reader.inner.findings.examples.isEmpty)
-        #expect(bulk("{\"kvs\":[{\"key\":\"a\",\"value\":\"AAAA\"}],\"count\":\"1\"}") { reader.complete(0, $0) })
-        #expect(reader.inner.findings.corrupt == 1)
-    }
-
-    @Test func strataGetsTheSameKeysAndValuesByHTTP() {
-        let codec = KeyValueCodec(seed: 3, valueBytes: 64)
-        let key = Data(codec.keyText(0).utf8).base64EncodedString()
-        var bytes = [UInt8](repeating: 0, count: codec.valueBytes)
-        bytes.withUnsafeMutableBytes { codec.writeValue(key: 0, version: 1, into: $0) }
-        let value = Data(bytes).base64EncodedString()
-        var writer = HTTPWorkload(KeyValueWriter(codec: codec, keys: 0..<1, clients: 0..<1, seed: 1), driver: .strata)
-        writer.begin(0)
-        #expect(request(writer).hasPrefix("POST /set "))
-        #expect(request(writer).hasSuffix("{\"keyBase64\":\"\(key)\",\"valueBase64\":\"\(value)\"}"))
-        #expect(bulk("{\"success\":true,\"index\":1}") { writer.complete(0, $0) })
-
-        let inner = KeyValueReader(codec: codec, ledger: writer.inner.ledger, clients: 0..<1, seed: 1)
-        var reader = HTTPWorkload(inner, driver: .strata)
-        reader.begin(0)
-        #expect(request(reader).hasPrefix("POST /get ") && request(reader).hasSuffix("{\"keyBase64\":\"\(key)\"}"))
-        #expect(bulk("{\"key\":\"a\",\"valueBase64\":\"\(value)\",\"found\":true}") { reader.complete(0, $0) })
-        #expect(reader.inner.findings.checked == 1 && reader.inner.findings.examples.isEmpty)
-        let isAccepted = bulk("{\"key\":\"a\",\"found\":false}") { reader.complete(0, $0) }
-        #expect(!isAccepted)
-    }
-
-    /// Each new connection sends CONNECT once.
-    @Test func natsIsGreetedBeforeTheFirstRecord() {
-        var workload = RepeatedRequest([.nats("events", client: 7, [65, 66])], firstClient: 7)
-        let record = "PUB events _INBOX.7 2\r\nAB\r\n"
-        workload.begin(7)
-        #expect(request(workload, client: 7).hasPrefix("CONNECT ") && request(workload, client: 7).hasSuffix(record))
-        workload.begin(7)
-        #expect(request(workload, client: 7) == record)
-        workload.abandon(7, mayBeApplied: true)
-        workload.begin(7)
-        #expect(request(workload, client: 7).hasPrefix("CONNECT "))
-    }
-
     @Test func versionsOfNATSThatSync() {
         #expect(PeerServers.syncsNATS(version: "nats-server: v2.10.7") && PeerServers.syncsNATS(version: "v3.0"))
         #expect(!PeerServers.syncsNATS(version: "nats-server: v2.9.10") && !PeerServers.syncsNATS(version: "unknown"))
@@ -147,44 +77,23 @@ private func bulk(_ text: String, _ use: (RESPReply) -> Bool) -> Bool {
     /// Each of 64 clients gets an answer every 10 ms: 13 in the window.
     @Test func figuresOfAKeyValueServer() throws {
         let servers = try SimulatedServers()
-        let figures = try load(servers).keyValue(target(servers), by: RESPDriver(), seed: 5)
+        let figures = try load(servers).keyValue(target(servers), by: .resp, seed: 5)
         #expect(figures.flatMap { [$0.rate, $0.p99Milliseconds] } == [6656, 10, 6656, 10])
     }
 
-    /// Ends as the closed loop does after an UNKNOWN reply or a broken connection: with a count, but no message.
-    private struct UnknownOutcomeDriver: KeyValueDriver {
-        var count: UInt64 = 1
-
-        func run<Workload: ClosedLoopWorkload>(
-            _ plan: ClosedLoopPlan, _ workload: Workload
-        ) throws(LoadGenError) -> ClosedLoopOutcome<Workload> {
-            var outcome = ClosedLoopOutcome(workload: workload)
-            outcome.counts.unknown = count
-            return outcome
-        }
-    }
-
-    @Test func unknownOutcomesFail() throws {
-        let server = try SimulatedServers()
-        #expect(throws: LoadGenError.failed("an operation ended with an UNKNOWN reply or a broken connection")) {
-            try load(server).keyValue(target(server), by: UnknownOutcomeDriver(), seed: 5)
-        }
-    }
-
-    @Test func aLoadWithoutAcknowledgedWritesFails() throws {
-        let server = try SimulatedServers()
-        #expect(throws: LoadGenError.failed("too few writes were acknowledged to measure reads")) {
-            try load(server).keyValue(target(server), by: UnknownOutcomeDriver(count: 0), seed: 5)
-        }
+    @Test(arguments: [SimulatedServers.Answer.text("-UNKNOWN maybe\r\n"), .hangUp])
+    func unknownOutcomesFail(answer: SimulatedServers.Answer) throws {
+        let server = try SimulatedServers { $0.number == 1 ? answer : .honest }
+        #expect(throws: LoadGenError.self) { try load(server).keyValue(target(server), by: .resp, seed: 5) }
     }
 
     /// A server that answers wrongly must not get a result, however fast it is.
     @Test func lostWritesAndErrorsFail() throws {
         let liar = try SimulatedServers { $0.command == "SET" ? .lose : .honest }
-        #expect(throws: LoadGenError.self) { try load(liar).keyValue(target(liar), by: RESPDriver(), seed: 5) }
+        #expect(throws: LoadGenError.self) { try load(liar).keyValue(target(liar), by: .resp, seed: 5) }
         let refuser = try SimulatedServers { _ in .text("-ERR full\r\n") }
         #expect(throws: LoadGenError.failed("ERR full")) {
-            try load(refuser).append(target(refuser)) { _ in .redisAppend("events", record: [1, 2]) }
+            try load(refuser).append(target(refuser), by: .resp, stream: "events")
         }
     }
 }

@@ -63,18 +63,16 @@ import Testing
     private func point(
         rate: Double = 1000, _ objective: String = "max<10s", _ service: (UInt64) -> UInt64?
     ) throws -> RatePoint {
-        var trial = RateTrial(
-            offeredPerSecond: rate, window: Self.second..<3 * Self.second, done: [], failed: [],
-            lateness: LatencyHistogram())
+        var tally = LoopTally(window: Self.second..<3 * Self.second, isPaced: true)
         for number in 0..<UInt64(3 * 1000) {
             let due = number * 1_000_000
             if let service = service(number) {
-                trial.done.append(Acknowledgement(due: due, completed: due + service))
+                tally.succeed(from: due, at: due + service)
             } else {
-                trial.failed.append(Acknowledgement(due: due, completed: due + Self.second))
+                tally.fail(from: due, at: due + Self.second, mayBeApplied: false)
             }
         }
-        return trial.point(try Objective(parsing: objective))
+        return RateTrial(offeredPerSecond: rate, tally).point(try Objective(parsing: objective))
     }
 
     @Test func onlyTheWindowCounts() throws {

@@ -70,19 +70,10 @@ extension SelfTest {
     private static func openLoop() throws(LoadGenError) -> LatencySummary {
         let server = try ScriptedServer(stalling)
         defer { server.stop() }
-        let loop = OpenLoopPlan(
-            endpoints: [server.address], connectionsPerEndpoint: connections, writesPerSecond: writesPerSecond,
-            keys: 0..<10_000)
-        let control = OpenLoopControl()
-        let start = MonotonicClock.now() + 300_000_000
-        let window = start..<start + UInt64(cycles * stalling.cycleSeconds * 1e9)
-        let load = OpenLoopThread(loop, codec: codec, control: control, live: LiveCounters())
-        MonotonicClock.sleep(until: window.upperBound)
-        let outcome = try load.finish()
-        let trial = RateTrial(
-            offeredPerSecond: writesPerSecond, window: window, done: control.acknowledgements(since: 0),
-            failed: control.failed, lateness: outcome.lateness)
-        return trial.point(try objective("max<10s")).response
+        var writes = OfferedWrites(
+            [server.address], connections: connections, perSecond: writesPerSecond, keys: 0..<10_000, codec: codec)
+        (writes.loop.warmupSeconds, writes.loop.windowSeconds) = (0.3, cycles * stalling.cycleSeconds)
+        return LatencySummary(try writes.run().result.all.latencies)
     }
 
     /// Shows coordinated omission. Closed-loop clients send nothing while the server stalls, so each stall appears as
@@ -92,7 +83,8 @@ extension SelfTest {
         defer { server.stop() }
         // Both ends of the window lie between pauses, so it has exactly one pause for each cycle.
         let plan = KeyValuePlan(
-            endpoints: [server.address], target: "a scripted server", clients: 8, threads: 1, warmupSeconds: 0.5,
+            route: Route(.resp, [server.address]), target: "a scripted server", clients: 8, threads: 1,
+            warmupSeconds: 0.5,
             windowSeconds: 2 * stalling.cycleSeconds, seed: 3)
         let written = try KeyValueScenario.write(plan, codec: codec, live: LiveCounters())
         let (found, truth) = (written.result.service?.value(at: 0.9) ?? 0, stalling.truth(at: 0.9))
@@ -106,14 +98,18 @@ extension SelfTest {
     static func rates() throws(LoadGenError) -> SelfTestVerdict {
         let capacity = 500.0
         let objective = try objective("max<10s")
-        var plan = RatePlan(workload: .keyValueWrite, objective: objective, isSearch: false, firstRate: capacity)
-        plan.warmupSeconds = 0.2
         return try undisturbed { () throws(LoadGenError) in
             let server = try ScriptedServer(ServerScript(answersPerSecond: capacity))
             defer { server.stop() }
-            var load = KeyValueRateLoad(endpoints: [server.address], codec: codec, plan: plan)
-            let possible = try load.offer(capacity / 2, windowSeconds: 0.8, live: LiveCounters()).point(objective)
-            let impossible = try load.offer(capacity * 2, windowSeconds: 0.8, live: LiveCounters()).point(objective)
+            func offer(_ rate: Double) throws(LoadGenError) -> RatePoint {
+                var plan = KeyValuePlan(
+                    route: Route(.resp, [server.address]), target: "a scripted server", clients: 128, threads: 1,
+                    warmupSeconds: 0.2, windowSeconds: 0.8, seed: 3)
+                plan.rate = rate
+                let written = try KeyValueScenario.write(plan, codec: codec, live: LiveCounters())
+                return RateTrial(offeredPerSecond: rate, written.loop.all).point(objective)
+            }
+            let (possible, impossible) = (try offer(capacity / 2), try offer(capacity * 2))
             return SelfTestVerdict(
                 passed: possible.isSustained && !impossible.isSustained,
                 detail: "of \(NumberText.rate(capacity))/s, half is "

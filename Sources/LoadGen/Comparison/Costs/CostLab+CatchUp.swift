@@ -4,6 +4,7 @@ import Base
 import Glibc
 import LabCluster
 import LabKit
+import LabScenarios
 import LoadCore
 
 /// One transfer.
@@ -84,25 +85,24 @@ extension CostLab {
         try fill(leader, clients: Self.bulkClients, count: count, valueBytes: Self.bulkValueBytes, seed: seed)
         try settle(cluster)
 
-        let control = OpenLoopControl()
-        let load = OpenLoopThread(
-            OpenLoopPlan(
-                endpoints: [leader.resp], connectionsPerEndpoint: Self.foregroundClients,
-                writesPerSecond: Self.foregroundRate, giveUpSeconds: Self.foregroundSecondsMax,
-                keys: 0..<UInt32(Self.foregroundRate * (Self.quietSeconds + Self.catchUpSecondsMax) * 2)),
-            codec: KeyValueCodec(seed: ~seed, valueBytes: 256), control: control, live: LiveCounters())
+        var writes = OfferedWrites(
+            [leader.resp], connections: Self.foregroundClients, perSecond: Self.foregroundRate,
+            keys: 0..<UInt32(Self.foregroundRate * (Self.quietSeconds + Self.catchUpSecondsMax) * 2),
+            codec: KeyValueCodec(seed: ~seed, valueBytes: 256))
+        writes.loop.giveUpSeconds = Self.foregroundSecondsMax
+        let load = writes.start()
         var measured: Result<(round: CatchUpRound, times: [UInt64]), LoadGenError>
         do throws(LoadGenError) {
             measured = .success(try transfer(cluster, to: late))
         } catch {
             measured = .failure(error)
         }
-        let outcome = try load.finish()
+        let outcome = try load.finish().result
         var (round, times) = try measured.get()
-        guard outcome.counts.error + outcome.counts.unknown == 0 else {
+        guard outcome.all.counts.error + outcome.all.counts.unknown == 0 else {
             throw .cluster("a client's write failed: \(outcome.firstError ?? "no answer")")
         }
-        for write in control.acknowledgements(since: 0) {
+        for write in writes.control.acknowledgements(since: 0) {
             let milliseconds = MonotonicClock.seconds(from: write.due, to: write.completed) * 1000
             if (times[0]..<times[1]).contains(write.due) { round.before.append(milliseconds) }
             if (times[2]..<times[3]).contains(write.due) { round.meanwhile.append(milliseconds) }

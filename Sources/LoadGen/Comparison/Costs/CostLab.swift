@@ -107,22 +107,22 @@ struct CostLab {
     func fill(
         _ node: EmbeddedNode, clients: Int, count: Int, valueBytes: Int, seed: UInt64
     ) throws(LoadGenError) -> Double {
-        let plan = ClosedLoopPlan(
-            endpoints: [node.resp], clients: 0..<clients, warmupSeconds: 0, windowSeconds: Self.fillSecondsMax)
-        let filler = KeyFiller(
+        let plan = LoopPlan(clients: clients, windowSeconds: Self.fillSecondsMax)
+        var filler = KeyFiller(
             codec: KeyValueCodec(seed: seed, valueBytes: valueBytes), count: UInt32(clamping: count), clients: clients)
         let begun = MonotonicClock.now()
-        let outcome = try ClosedLoop.run(plan, filler, live: LiveCounters())
-        guard outcome.counts.ok == UInt64(count) else {
+        let outcome = try LoadLoop.run(plan, &filler, to: Route(.resp, [node.resp]))
+        guard outcome.all.counts.ok == UInt64(count) else {
             throw .cluster(
-                "\(outcome.counts.ok) of \(count) writes were acknowledged: \(outcome.firstError ?? "no time left")")
+                "\(outcome.all.counts.ok) of \(count) writes were acknowledged: \(outcome.firstError ?? "no time left")"
+            )
         }
         return Double(count) / MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
     }
 }
 
 /// Writes each of its keys once, in no order.
-private struct KeyFiller: ClosedLoopWorkload {
+private struct KeyFiller: LoopWorkload {
     let codec: KeyValueCodec
     private let count: UInt32
     private var issued: UInt32 = 0
@@ -134,25 +134,21 @@ private struct KeyFiller: ClosedLoopWorkload {
         current = Array(repeating: 0, count: clients)
     }
 
-    var requestBytesMax: Int { KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes }
-    var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    var mustStop: Bool { false }
+    var scratchBytes: Int { codec.scratchBytes }
     var isExhausted: Bool { issued == count }
 
-    mutating func begin(_ client: Int) {
+    mutating func begin(_ client: Int, due: UInt64) -> Int {
         // Multiplying by an odd number permutes the 32-bit numbers.
         current[client] = issued &* 2_654_435_769
         issued += 1
+        return 0
     }
 
-    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let key = current[client]
-        return RESPRequest.set(
-            into: buffer, keyCount: KeyValueCodec.keyBytes, valueCount: codec.valueBytes,
-            key: { codec.writeKey(key, into: $0) }, value: { codec.writeValue(key: key, version: 1, into: $0) })
+    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        codec.put(current[client], version: 1, in: scratch)
     }
 
-    func complete(_ client: Int, _ reply: RESPReply) -> Bool { reply.kind == .status }
+    func complete(_ client: Int, _ reply: Reply) -> Completion { if case .stored = reply { .done } else { .mismatch } }
 
     func abandon(_ client: Int, mayBeApplied: Bool) {}
 }

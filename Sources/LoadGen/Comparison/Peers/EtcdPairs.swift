@@ -161,10 +161,10 @@ struct EtcdPair: Sendable {
             busy = BusyProcessors(from: edges[0], to: edges[1])
         }
 
-        func figures(of part: KeyPath<EtcdOutcome, EtcdOutcome.Tally>) -> LoadFigures {
-            let tally: EtcdOutcome.Tally = outcome[keyPath: part]
+        func figures(of part: KeyPath<EtcdOutcome, LoopTally>) -> LoadFigures {
+            let tally: LoopTally = outcome[keyPath: part]
             return LoadFigures(
-                rate: Double(tally.counts.ok) / outcome.windowSeconds,
+                rate: Double(tally.completed) / outcome.windowSeconds,
                 p99Milliseconds: Double(tally.latencies.value(at: 0.99)) / 1e6, busy: busy)
         }
     }

@@ -70,7 +70,13 @@ struct GeneratorCheck: Sendable {
             let url: String = "http://\(address)/v3/kv/\(isFirst ? "put" : "range")"
             return ["-t\(threads)", "-c\(clients)", "-d\(seconds)s", "-s", file.path, url]
         case .keyValue(.grpc):
-            let (path, message): (String, [UInt8]) = try GRPCDriver.etcd.call(key: key, value: isFirst ? value : nil)
+            // Unsafe: the request is encoded while both are borrowed.
+            let call = key.withUnsafeBytes { key in
+                value.withUnsafeBytes {
+                    GRPCDialect.call(isFirst ? .put(key: key, value: $0) : .get(key: key), isEtcd: true)
+                }
+            }
+            guard let (path, message) = call else { throw LoadGenError.failed("etcd's API has no such call") }
             let head: [UInt8] = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) }
             try Data(head + message).write(to: file)
             return [

@@ -30,97 +30,79 @@ struct PeerLoad: Sendable {
 
     /// Writes random keys, then reads them.
     /// - Returns: the figures of the writes and of the reads.
-    func keyValue(_ servers: Servers, by driver: any KeyValueDriver, seed: UInt64) throws(LoadGenError)
-        -> [LoadFigures]
-    {
-        let plan = plan(servers.address, threads: Self.threads, seed: seed)
+    func keyValue(_ servers: Servers, by language: Route.Language, seed: UInt64) throws(LoadGenError) -> [LoadFigures] {
+        let plan = plan(servers, language, seed: seed)
         let codec = KeyValueCodec(seed: seed, valueBytes: Self.valueBytes)
-        let shares = plan.shares
-        let writers = shares.map { clients in
+        var writers = plan.shares.map { clients in
             let range: Range<UInt32> =
                 UInt32(keys * clients.lowerBound / Self.clients)..<UInt32(keys * clients.upperBound / Self.clients)
             return KeyValueWriter(codec: codec, keys: range, clients: clients, seed: seed)
         }
-        let written = try run(plan, writers, by: driver, servers)
-        guard written.workloads.allSatisfy({ !$0.ledger.written.isEmpty }) else {
+        let written = try run(plan, &writers, servers)
+        guard writers.allSatisfy({ !$0.ledger.written.isEmpty }) else {
             throw .failed("too few writes were acknowledged to measure reads")
         }
-        let readers = zip(shares, written.workloads).map { clients, writer in
+        var readers = zip(plan.shares, writers).map { clients, writer in
             KeyValueReader(codec: codec, ledger: writer.ledger, clients: clients, seed: seed)
         }
-        let read = try run(plan, readers, by: driver, servers)
-        if let wrong = read.workloads.lazy.flatMap(\.findings.examples).first { throw .failed("wrong data: \(wrong)") }
-        return [written.figures, read.figures]
+        let read = try run(plan, &readers, servers)
+        if let wrong = readers.lazy.flatMap(\.findings.examples).first { throw .failed("wrong data: \(wrong)") }
+        return [written, read]
     }
 
-    /// Each client appends a record and waits until it is stored.
-    /// - Parameters:
-    ///   - topic: Strata's topic; nil for a peer.
-    ///   - request: of a connection.
+    /// Each client appends a record to `stream` and waits until it is stored.
     /// - Returns: the figures with a connection for each client, and with one for all.
-    func append(
-        _ servers: Servers, topic: String? = nil, _ request: (Int) -> PeerRequest
-    ) throws(LoadGenError) -> [LoadFigures] {
-        let apart: KeyValuePlan = plan(servers.address, threads: Self.threads, seed: 0)
-        let each: [RepeatedRequest] = apart.shares.map { RepeatedRequest($0.map(request), firstClient: $0.lowerBound) }
-        // Only the first client greets the server.
-        let first: PeerRequest = request(Self.clients)
-        let all: RepeatedRequest = RepeatedRequest(
-            [first] + Array(repeating: PeerRequest(bytes: first.bytes), count: Self.clients - 1))
-        let together: KeyValuePlan = plan(servers.address, threads: 1, seed: 0)
-        return [
-            try run(apart, each, by: AppendDriver(topic: topic, sharesConnection: false), servers).figures,
-            try run(together, [all], by: AppendDriver(topic: topic, sharesConnection: true), servers).figures,
-        ]
+    func append(_ servers: Servers, by language: Route.Language, stream: String) throws(LoadGenError) -> [LoadFigures] {
+        var figures: [LoadFigures] = []
+        for connections in [Self.clients, 1] {
+            var plan = plan(servers, language, seed: 0)
+            (plan.route.connections, plan.route.stream) = (connections, stream)
+            var appenders = plan.shares.map { _ in RecordAppender() }
+            figures.append(try run(plan, &appenders, servers))
+        }
+        return figures
     }
 
-    private func plan(_ endpoint: SocketAddress, threads: Int, seed: UInt64) -> KeyValuePlan {
-        var plan = KeyValuePlan(
-            endpoints: [endpoint], target: "the leader", clients: Self.clients, threads: threads,
+    private func plan(_ servers: Servers, _ language: Route.Language, seed: UInt64) -> KeyValuePlan {
+        var route = Route(language, [servers.address])
+        route.host = host
+        return KeyValuePlan(
+            route: route, target: "the leader", clients: Self.clients, threads: Self.threads,
             warmupSeconds: warmupSeconds, windowSeconds: windowSeconds, seed: seed)
-        plan.host = host
-        return plan
     }
 
-    /// What one thread of a load brings back.
-    private enum Part<Workload: ClosedLoopWorkload>: Sendable {
-        case clients(Result<ClosedLoopOutcome<Workload>, LoadGenError>)
-        case processors(BusyProcessors)
+    private func run<Workload: LoopWorkload & Sendable>(
+        _ plan: KeyValuePlan, _ workloads: inout [Workload], _ servers: Servers
+    ) throws(LoadGenError) -> LoadFigures {
+        let meter = LoopThread(LoopControl()) {
+            BusyProcessors.measure(servers.processes, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
+        }
+        let loaded: Result<LoopResult, LoadGenError>
+        do throws(LoadGenError) {
+            loaded = .success(try plan.run(&workloads, live: LiveCounters()))
+        } catch {
+            loaded = .failure(error)
+        }
+        let (busy, result) = (try meter.finish(), try loaded.get())
+        if let error = result.firstError { throw .failed(error) }
+        return LoadFigures(
+            rate: Double(result.all.completed) / windowSeconds,
+            p99Milliseconds: Double(result.all.latencies.value(at: 0.99)) / 1e6, busy: busy)
+    }
+}
+
+/// Appends the same record again and again.
+private struct RecordAppender: LoopWorkload, Sendable {
+    var scratchBytes: Int { PeerLoad.recordBytes }
+
+    func begin(_ client: Int, due: UInt64) -> Int { 0 }
+
+    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        scratch.initializeMemory(as: UInt8.self, repeating: UInt8(ascii: "r"))
+        return .append(record: UnsafeRawBufferPointer(scratch))
     }
 
-    private func run<Workload: ClosedLoopWorkload>(
-        _ plan: KeyValuePlan, _ workloads: [Workload], by driver: any KeyValueDriver, _ servers: Servers
-    ) throws(LoadGenError) -> (figures: LoadFigures, workloads: [Workload]) {
-        let shares = plan.shares
-        let parts: [Part<Workload>] = WorkerThread.runAll(shares.count + 1, name: "closed-loop") { index in
-            guard index < shares.count else {
-                return .processors(
-                    .measure(servers.processes, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds))
-            }
-            do throws(LoadGenError) {
-                return .clients(.success(try driver.run(plan.loop(shares[index]), workloads[index])))
-            } catch {
-                return .clients(.failure(error))
-            }
-        }
-        var figures: LoadFigures = LoadFigures(rate: 0, p99Milliseconds: 0, busy: .init(servers: 0, generator: 0))
-        var latencies = LatencyHistogram()
-        var ended: [Workload] = []
-        for part in parts {
-            switch part {
-            case .processors(let busy): figures.busy = busy
-            case .clients(let result):
-                let outcome = try result.get()
-                if let error = outcome.firstError { throw .failed(error) }
-                guard outcome.counts.unknown == 0 else {
-                    throw .failed("an operation ended with an UNKNOWN reply or a broken connection")
-                }
-                figures.rate += Double(outcome.counts.ok) / windowSeconds
-                latencies.merge(outcome.service)
-                ended.append(outcome.workload)
-            }
-        }
-        figures.p99Milliseconds = Double(latencies.value(at: 0.99)) / 1e6
-        return (figures, ended)
-    }
+    func complete(_ client: Int, _ reply: Reply) -> Completion { .done }
+
+    func abandon(_ client: Int, mayBeApplied: Bool) {}
 }

@@ -100,19 +100,12 @@ struct ServerPair: Sendable {
         let servers: PeerServers = try startPeer(program, folder: folder, seed: seed)
         defer { servers.close() }
         return switch work {
-        case .keyValue(.resp): try load.keyValue(servers.target, by: RESPDriver(), seed: seed)
-        case .keyValue(.http): try load.keyValue(servers.target, by: HTTPDriver.etcd, seed: seed)
-        case .keyValue(.grpc): try load.keyValue(servers.target, by: GRPCDriver.etcd, seed: seed)
-        case .log:
-            try load.append(servers.target) { client in
-                peer == .redis
-                    ? .redisAppend(PeerServers.stream, record: Self.record)
-                    : .nats(PeerServers.stream, client: client, Self.record)
-            }
+        case .keyValue(.resp): try load.keyValue(servers.target, by: .resp, seed: seed)
+        case .keyValue(.http): try load.keyValue(servers.target, by: .etcdHTTP, seed: seed)
+        case .keyValue(.grpc): try load.keyValue(servers.target, by: .etcd, seed: seed)
+        case .log: try load.append(servers.target, by: peer == .redis ? .resp : .nats, stream: PeerServers.stream)
         }
     }
-
-    private static let record: [UInt8] = Array(repeating: UInt8(ascii: "r"), count: PeerLoad.recordBytes)
 
     private func measureStrata(
         _ load: PeerLoad, _ server: String, folder: String, seed: UInt64
@@ -127,13 +120,13 @@ struct ServerPair: Sendable {
             PeerLoad.Servers(address: address, processes: cluster.processes.map(\.pid))
         }
         switch work {
-        case .keyValue(.resp): return try load.keyValue(at(node.resp), by: RESPDriver(), seed: seed)
-        case .keyValue(.http): return try load.keyValue(at(node.http), by: HTTPDriver.strata, seed: seed)
-        case .keyValue(.grpc): return try load.keyValue(at(node.grpc), by: GRPCDriver.strata, seed: seed)
+        case .keyValue(.resp): return try load.keyValue(at(node.resp), by: .resp, seed: seed)
+        case .keyValue(.http): return try load.keyValue(at(node.http), by: .http, seed: seed)
+        case .keyValue(.grpc): return try load.keyValue(at(node.grpc), by: .grpc, seed: seed)
         case .log:
             let topic: String = PeerServers.stream
             let address: SocketAddress = try IngestScenario.createLog(topic, endpoints: cluster.grpcEndpoints)
-            return try load.append(at(address), topic: topic) { _ in PeerRequest(bytes: Self.record) }
+            return try load.append(at(address), by: .produceStream, stream: topic)
         }
     }
 

@@ -31,6 +31,47 @@ extension EtcdChannel {
     }
 }
 
+/// The calls of a load loop on a channel. Clients and streams are its tags.
+final class EtcdWire: Wire {
+    /// UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE may pass. Any other status ends the load.
+    private static let passingStatuses: Set<String> = ["2", "4", "8", "14"]
+
+    private let channel: any EtcdChannel
+    private let connections: Int
+    /// For each client, whether its call only reads.
+    private var reads: [Bool]
+
+    init(_ channel: any EtcdChannel, connections: Int, clients: Int) {
+        self.channel = channel
+        self.connections = connections
+        reads = Array(repeating: false, count: clients)
+    }
+
+    func now() -> UInt64 { channel.now() }
+
+    func send(_ request: Request, of client: Int, isRetry: Bool) throws {
+        guard case .call(let path, let message) = request else {
+            throw LoadGenError.usage("this wire takes only calls")
+        }
+        reads[client] = path == EtcdCalls.rangePath
+        try channel.call(path, message, on: client % connections, tag: client)
+    }
+
+    func exchange(until deadline: UInt64, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
+        try channel.exchange(until: deadline) { tag, received in
+            if tag < reads.count, case .refusal(let status, let reason) = received,
+                Self.passingStatuses.contains(status)
+            {
+                return try answer(tag, reads[tag] ? .refused(reason) : .unknown(reason), channel.now())
+            }
+            try answer(tag, .value(try received.message()), channel.now())
+        }
+    }
+
+    /// Nothing would tell whether the call is still to be applied, so no later answer could be checked.
+    func cancel(_ client: Int) throws { throw EtcdLoad.silence }
+}
+
 final class EtcdConnections: EtcdChannel {
     private static let bufferBytes: Int = 256 << 10
     /// A long read is followed by another, so that events don't wait in a socket while new writes begin.
@@ -44,19 +85,20 @@ final class EtcdConnections: EtcdChannel {
     private var sessions: [GRPCSession]
     /// For each connection, the open calls by stream.
     private var calls: [[Int: (tag: Int, isUnary: Bool)]]
-    /// For each connection, the bytes that wait for room in its socket.
-    private var unsent: [[UInt8]]
+    private var output: [UInt8] = []
+    /// Nil without credentials.
+    private var token: String?
 
     /// Spreads `count` connections evenly over the endpoints, and signs in.
     init(_ endpoints: [SocketAddress], count: Int) throws {
+        try DescriptorLimit.require(connections: count)
         addresses = (0..<count).map { endpoints[$0 % endpoints.count] }
         connections = ConnectionSet(
             addresses.map { _ in
-                Connection(requestBytesMax: Self.bufferBytes, incomingBytes: Self.bufferBytes, speaksGRPC: true)
+                Connection(.grpc, incomingBytes: Self.bufferBytes)
             }, host: SystemHost())
         sessions = addresses.map { _ in GRPCSession(answerBytesMax: Self.answerBytesMax) }
         calls = Array(repeating: [:], count: count)
-        unsent = Array(repeating: [], count: count)
         for (slot, address) in addresses.enumerated() {
             guard ClusterAccess.current.mayConnect(to: address) else {
                 throw LoadGenError.usage("credentials go to \(address) only with TLS; give --ca-file or --tls")
@@ -64,8 +106,15 @@ final class EtcdConnections: EtcdChannel {
             guard connections.connect(slot, to: address) else { throw broken(slot) }
         }
         try awaitServers()
-        guard let token: String = try token() else { return }
+        token = try signIn()
+        guard let token else { return }
         for slot in sessions.indices { sessions[slot].sendWithEachCall("token", token) }
+    }
+
+    /// The token for the calls of other connections; nil without credentials.
+    static func token(at endpoints: [SocketAddress]) throws(LoadGenError) -> String? {
+        guard ClusterAccess.current.credentials != nil else { return nil }
+        return try EtcdLoad.attempt { try EtcdConnections(endpoints, count: 1).token }
     }
 
     /// Waits until each connection has answered a read, even with a refusal, so a wrong address fails before any write.
@@ -82,7 +131,7 @@ final class EtcdConnections: EtcdChannel {
         }
     }
 
-    private func token() throws -> String? {
+    private func signIn() throws -> String? {
         switch ClusterAccess.current.credentials {
         case nil: return nil
         case .token(let token): return token
@@ -135,19 +184,11 @@ final class EtcdConnections: EtcdChannel {
     }
 
     private func send(_ slot: Int) throws {
-        sessions[slot].drain(into: &unsent[slot])
+        sessions[slot].drain(into: &output)
+        connections[slot].write(output)
+        output.removeAll(keepingCapacity: true)
         // Also without new bytes: a TLS handshake may have some of its own.
-        repeat {
-            if !unsent[slot].isEmpty, !connections[slot].hasUnsentBytes {
-                let count: Int = min(unsent[slot].count, Self.bufferBytes)
-                connections[slot].compose { buffer in
-                    buffer.copyBytes(from: unsent[slot][..<count])
-                    return count
-                }
-                unsent[slot].removeFirst(count)
-            }
-            guard connections.send(slot) else { throw broken(slot) }
-        } while !unsent[slot].isEmpty && !connections[slot].hasUnsentBytes
+        guard connections.send(slot) else { throw broken(slot) }
     }
 
     private func broken(_ slot: Int) -> LoadGenError {

@@ -1,5 +1,4 @@
 // One part of a load on etcd's API, and what it measured.
-package import LabKit
 
 package struct EtcdPhase: Sendable {
     package enum Operation: Sendable {
@@ -36,22 +35,12 @@ package struct EtcdPhase: Sendable {
 }
 
 package struct EtcdOutcome: Sendable {
-    package struct Tally: Sendable {
-        /// `ok` counts inside the window. A read that fails is an error, and each failed attempt to write is unknown.
-        package var counts: OperationCounts = OperationCounts()
-        package var latencies: LatencyHistogram = LatencyHistogram()
-
-        mutating func record(from begun: UInt64, to ended: UInt64, in window: Range<UInt64>) {
-            if latencies.record(from: begun, to: ended, in: window) { counts.ok += 1 }
-        }
-    }
-
     /// The phase's operation.
-    package var calls: Tally = Tally()
+    package var calls: LoopTally
     /// The lists beside it.
-    package var lists: Tally = Tally()
+    package var lists: LoopTally
     /// One for each watcher of each write, timed from the write's beginning.
-    package var events: Tally = Tally()
-    package var windowSeconds: Double = 0
+    package var events: LoopTally
+    package var windowSeconds: Double
     package var firstError: String?
 }

@@ -5,20 +5,32 @@ import KafkaProtocol
 import NIOCore
 
 /// The brokers of one cluster.
-package struct KafkaDriver: BatchSource {
-    private let bootstrap: [SocketAddress]
-    private let access: ClusterAccess
+package struct KafkaDriver: BatchClient {
+    package let bootstrap: [SocketAddress]
+    package let access: ClusterAccess
 
     /// The time-out in requests, and how long an operation is repeated while it finds no leader.
     static let timeoutMs: Int32 = 30_000
     /// As much as Strata's gRPC stream sends in one message, and as Kafka's clients ask of one partition.
     private static let fetchBytes: Int32 = 1024 * 1024
+    /// How long a broker holds the fetch of a reader that has all there is.
+    private static let followWaitMs: Int32 = 200
     private static let replicasUsual: Int = 3
 
     package init(bootstrap: [SocketAddress], access: ClusterAccess) {
         self.bootstrap = bootstrap
         self.access = access
     }
+
+    /// - Precondition: `acks` is not `none`, for which a broker sends no answer.
+    package func producer(
+        topic: String, partition: UInt32, acks: ProducerAcks, completion: @escaping BatchCompletion
+    ) -> any BatchProducer {
+        KafkaProducer(self, topic: topic, partition: partition, acks: acks == .quorum ? -1 : 1, completion: completion)
+    }
+
+    /// Each producer and reader closes its own connection.
+    package func close() {}
 
     /// Asks the first broker that answers.
     private func metadata(_ topics: [String]) async throws -> MetadataResponse {
@@ -48,7 +60,9 @@ package struct KafkaDriver: BatchSource {
     }
 
     /// Repeats `attempt` until it succeeds, fails with `usage` or `failed`, or the time is up.
-    private func retrying<Value>(_ what: String, _ attempt: () async throws -> Value) async throws -> Value {
+    private func retrying<Value>(
+        _ what: String, endsWhenInterrupted: Bool = true, _ attempt: () async throws -> Value
+    ) async throws -> Value {
         let deadline: ContinuousClock.Instant = .now + .milliseconds(Self.timeoutMs)
         while true {
             do {
@@ -57,7 +71,7 @@ package struct KafkaDriver: BatchSource {
                 throw error
             } catch {
                 guard .now < deadline else { throw LoadGenError.cluster("could not \(what): \(error)") }
-                try Interruption.check()
+                if endsWhenInterrupted { try Interruption.check() }
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
@@ -104,21 +118,18 @@ package struct KafkaDriver: BatchSource {
         return try await ask(request, at: try Self.address(of: known.controllerID, in: known))
     }
 
-    /// Makes a topic, runs `body` once each partition has a leader, and removes the topic.
+    /// Makes a topic.
     /// - Parameters:
     ///   - topic: a name that nobody else uses.
-    ///   - brokers: the size of the cluster, if the caller knows it. The topic has that many replicas, at most three.
-    package func withTopic<Value>(
-        _ topic: String, partitions: UInt32, brokers: Int?, settings: [String: String],
-        _ body: () async throws -> Value
-    ) async throws -> Value {
+    ///   - replicas: nil for one on each broker, at most three.
+    package func create(_ topic: String, partitions: UInt32, replicas: Int?, settings: [String: String]) async throws {
         var request: CreateTopicsRequest = CreateTopicsRequest()
         request.timeoutMs = Self.timeoutMs
         request.topics = [CreateTopicsRequest.Topic()]
         request.topics[0].name = topic
         request.topics[0].partitions = Int32(clamping: partitions)
-        let brokers: Int = if let brokers { brokers } else { try await metadata([]).brokers.count }
-        request.topics[0].replicationFactor = Int16(min(brokers, Self.replicasUsual))
+        let brokers = try await metadata([]).brokers.count
+        request.topics[0].replicationFactor = Int16(clamping: replicas ?? min(brokers, Self.replicasUsual))
         request.topics[0].configs = settings.map { CreateTopicsRequest.Config(name: $0.key, value: $0.value) }
         var isRepeated: Bool = false
         try await retrying("create \(topic)") {
@@ -127,23 +138,18 @@ package struct KafkaDriver: BatchSource {
             if isRepeated, found?.errorCode == .topicAlreadyExists { return }
             try Self.check(found?.errorCode ?? .unknownServerError, "create \(topic)", found?.errorMessage)
         }
-        let result: Result<Value, any Error>
-        do {
-            for partition in 0..<partitions { try await leader(topic, partition).connection.close() }
-            result = .success(try await body())
-        } catch {
-            result = .failure(error)
-        }
-        do { try await remove(topic) } catch { StandardError.write("remove the topic \(topic) by hand: \(error)\n") }
-        return try result.get()
     }
 
-    private func remove(_ topic: String) async throws {
+    package func waitForLeaders(_ topic: String, partitions: UInt32) async throws {
+        for partition in 0..<partitions { try await leader(topic, partition).connection.close() }
+    }
+
+    package func remove(_ topic: String) async throws {
         var request: DeleteTopicsRequest = DeleteTopicsRequest()
         request.timeoutMs = Self.timeoutMs
         request.names = [topic]
         request.topics = [DeleteTopicsRequest.Topic(name: topic, id: .zero)]
-        try await retrying("remove \(topic)") {
+        try await retrying("remove \(topic)", endsWhenInterrupted: false) {
             let found: DeleteTopicsResponse.Topic? = try await askController(request).topics.first
             if found?.errorCode == .unknownTopicOrPartition { return }
             try Self.check(found?.errorCode ?? .unknownServerError, "remove \(topic)", found?.errorMessage)
@@ -151,10 +157,11 @@ package struct KafkaDriver: BatchSource {
     }
 
     package func readBatches(
-        topic: String, partition: UInt32, _ body: @escaping @Sendable ([UInt8]) throws -> UInt64?
+        topic: String, partition: UInt32, following start: UInt64?,
+        _ body: @escaping @Sendable ([UInt8]) throws -> UInt64?
     ) async throws {
         let what: String = "read \(topic)-\(partition)"
-        var position: Int64?
+        var position: Int64? = start.map { Int64(clamping: $0) }
         // Each attempt that gets further has the whole time-out again.
         var isAtEnd: Bool = false
         while !isAtEnd {
@@ -165,7 +172,7 @@ package struct KafkaDriver: BatchSource {
                 var offset: Int64 = begin
                 defer { position = offset }
                 do {
-                    try await read(topic, partition, from: &offset, on: connection, body)
+                    try await read(topic, partition, from: &offset, on: connection, follows: start != nil, body)
                     return true
                 } catch let error as LoadGenError where error.isTransient && offset > begin {
                     return false
@@ -176,12 +183,13 @@ package struct KafkaDriver: BatchSource {
 
     /// Like Kafka's own consumers, it sends the next fetch before `body` looks at the last one's batches.
     private func read(
-        _ topic: String, _ partition: UInt32, from offset: inout Int64, on connection: KafkaConnection,
+        _ topic: String, _ partition: UInt32, from offset: inout Int64, on connection: KafkaConnection, follows: Bool,
         _ body: ([UInt8]) throws -> UInt64?
     ) async throws {
         let what: String = "read \(topic)-\(partition)"
         var request: FetchRequest = FetchRequest()
         request.minBytes = 1
+        if follows { request.maxWaitMs = Self.followWaitMs }
         request.maxBytes = Self.fetchBytes
         request.topics = [FetchRequest.Topic()]
         request.topics[0].name = topic
@@ -201,11 +209,14 @@ package struct KafkaDriver: BatchSource {
                 throw LoadGenError.cluster("the broker's answers are empty")
             }
             try Self.check(found.errorCode, what)
-            guard offset < found.highWatermark else { return }
+            guard offset < found.highWatermark else {
+                next = follows && !Task.isCancelled ? try fetch(offset) : nil
+                continue
+            }
             guard let (bytes, end) = Self.wholeBatches(found.records), end > offset else {
                 throw LoadGenError.cluster("the broker sends no batch at offset \(offset)")
             }
-            next = end < found.highWatermark ? try fetch(end) : nil
+            next = follows || end < found.highWatermark ? try fetch(end) : nil
             offset = end
             do {
                 guard try body(bytes) != nil else { return }

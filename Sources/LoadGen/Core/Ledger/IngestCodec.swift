@@ -1,79 +1,97 @@
-// Computes the ingest workload's record batches from their numbers, so that reads can be checked byte for byte without
-// storing the batches.
+// Computes record batches from their numbers, so that reads can be checked byte for byte without storing the batches.
 import Base
-import LabKit
-import Records
+package import Records
+
+/// What the batches of a load look like.
+package struct BatchShape: Hashable, Sendable {
+    /// The sizes of values are spread evenly over this range.
+    package var recordBytes: ClosedRange<Int>
+    package var records: Int
+    /// The number of different keys in a topic; 0 for records without keys.
+    package var keys: Int = 0
+    /// With compression, half of each value is random and half is zeros.
+    package var compression: RecordCodec = .none
+
+    package init(recordBytes: ClosedRange<Int> = 100...100, records: Int) {
+        self.recordBytes = recordBytes
+        self.records = records
+    }
+
+    package var meanRecordBytes: Int { (recordBytes.lowerBound + recordBytes.upperBound) / 2 }
+    var isPlain: Bool { recordBytes.count == 1 && keys == 0 && compression == .none }
+}
 
 /// Makes and recognises the batches of one partition.
 package struct IngestCodec: Sendable {
-    package let recordBytes: Int
-    package let recordsPerBatch: Int
+    package let shape: BatchShape
     /// The timestamp of every record, in milliseconds since 1970.
-    package let timestamp: Int64
+    private let timestamp: Int64
+    /// Bytes for `records` values of the largest size.
     private let filler: [UInt8]
     private let mark: UInt64
-    /// Where the first record's value begins in an encoded batch.
-    private let firstValue: Int
+    /// The keys whose remainder by the number of partitions is this partition's number.
+    private let ownKeys: (first: Int, step: Int, count: Int)
 
     /// A record's value begins with the batch's number and a tag for the run and partition, 8 bytes each.
-    package static let recordBytesMin = 16
+    package static let recordBytesMin: Int = 16
     /// Comparison starts at this byte. Earlier fields are set by the broker or follow from the batch's size.
-    private static let comparedFrom = 16
+    private static let comparedFrom: Int = 16
 
-    package init(seed: UInt64, partition: UInt32, recordBytes: Int, recordsPerBatch: Int, timestamp: Int64) {
-        precondition(recordBytes >= IngestCodec.recordBytesMin, "a record holds at least its batch's number and mark")
-        self.recordBytes = recordBytes
-        self.recordsPerBatch = recordsPerBatch
+    /// - Parameter log: counts the partitions of all topics, each of which has `partitions`.
+    package init(seed: UInt64, log: Int, partitions: Int = 1, shape: BatchShape, timestamp: Int64) {
+        precondition(shape.recordBytes.lowerBound >= Self.recordBytesMin, "a record holds its batch's number and mark")
+        self.shape = shape
         self.timestamp = timestamp
-        var random = SeededRandom(seed: seed, stream: UInt64(partition))
+        var random = SeededRandom(seed: seed, stream: UInt64(log))
         mark = random.next()
-        filler = (0..<recordBytes * recordsPerBatch).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-        firstValue = IngestCodec.firstValueOffset(recordBytes: recordBytes)
+        let size = shape.recordBytes.upperBound
+        filler = (0..<size * shape.records).map { place in
+            shape.compression != .none && place % size % 64 >= 32 ? 0 : UInt8(truncatingIfNeeded: random.next())
+        }
+        let first = log % partitions
+        ownKeys = (first, partitions, max(1, (shape.keys - first + partitions - 1) / partitions))
     }
 
     /// Returns the encoded batch with this number.
     package func encode(_ batch: UInt64) -> [UInt8] {
+        let size = shape.recordBytes.upperBound
         var values = filler
+        // Unsafe: each value has room for both numbers.
         values.withUnsafeMutableBytes { values in
-            for record in 0..<recordsPerBatch {
-                values.storeBytes(of: batch.littleEndian, toByteOffset: record * recordBytes, as: UInt64.self)
-                values.storeBytes(of: mark.littleEndian, toByteOffset: record * recordBytes + 8, as: UInt64.self)
+            for record in 0..<shape.records {
+                values.storeBytes(of: batch.littleEndian, toByteOffset: record * size, as: UInt64.self)
+                values.storeBytes(of: mark.littleEndian, toByteOffset: record * size + 8, as: UInt64.self)
             }
         }
-        return values.withUnsafeBytes {
-            RecordBatch.encoded(values: $0, valueBytes: recordBytes, timestamp: timestamp)
+        guard !shape.isPlain else {
+            return values.withUnsafeBytes { RecordBatch.encoded(values: $0, valueBytes: size, timestamp: timestamp) }
         }
+        var random = SeededRandom(seed: mark, stream: batch)
+        var records = RecordBatch(reservingBytes: values.count + 32 * shape.records)
+        for start in stride(from: 0, to: values.count, by: size) {
+            let count = shape.recordBytes.lowerBound + random.below(shape.recordBytes.count)
+            let key = shape.keys == 0 ? nil : "key-\(ownKeys.first + ownKeys.step * random.below(ownKeys.count))"
+            records.append(
+                key: key.map { Array($0.utf8) }, value: Array(values[start..<start + count]), timestamp: timestamp)
+        }
+        return records.encoded(producer: RecordBatch.Producer(), codec: shape.compression)
     }
 
     /// Reads the batch number from the first record only; nil if its tag is not that of this run and partition.
-    package func claimedNumber(in bytes: ArraySlice<UInt8>) -> UInt64? {
-        let start = bytes.startIndex + firstValue
-        guard start + IngestCodec.recordBytesMin <= bytes.endIndex else { return nil }
-        let (number, mark) = bytes[start..<start + IngestCodec.recordBytesMin].withUnsafeBytes {
+    package func claimedNumber(in batch: RecordBatchView) -> UInt64? {
+        guard var reader = try? batch.readerWithoutHeaders(), let value = try? reader.next()?.value,
+            value.count >= Self.recordBytesMin
+        else { return nil }
+        // Unsafe: the value has both numbers.
+        let (number, mark) = value.withUnsafeBytes {
             ($0.loadUnaligned(as: UInt64.self), $0.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
         }
         return UInt64(littleEndian: mark) == self.mark ? UInt64(littleEndian: number) : nil
     }
 
-    /// Returns the batch number if `bytes` matches that batch of this run and partition from `comparedFrom` on.
-    package func batch(in bytes: ArraySlice<UInt8>) -> UInt64? {
-        guard let number = claimedNumber(in: bytes) else { return nil }
-        let expected = encode(number)
-        let skipped = IngestCodec.comparedFrom
-        guard bytes.count == expected.count, bytes.dropFirst(skipped).elementsEqual(expected[skipped...]) else {
-            return nil
-        }
-        return number
-    }
-
-    private static func firstValueOffset(recordBytes: Int) -> Int {
-        let value = [UInt8](repeating: 0xA5, count: recordBytes)
-        let encoded = value.withUnsafeBytes {
-            RecordBatch.encoded(values: $0, valueBytes: recordBytes, timestamp: 0)
-        }
-        guard let found = encoded.firstRange(of: value) else {
-            preconditionFailure("a record batch without compression holds its values as they are")
-        }
-        return found.lowerBound
+    /// Returns the batch number if `batch` matches that batch of this run and partition from `comparedFrom` on.
+    package func number(of batch: RecordBatchView) -> UInt64? {
+        guard let number = claimedNumber(in: batch) else { return nil }
+        return batch.bytes.dropFirst(Self.comparedFrom) == encode(number)[Self.comparedFrom...] ? number : nil
     }
 }

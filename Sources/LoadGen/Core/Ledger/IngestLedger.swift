@@ -21,6 +21,8 @@ package struct IngestLedger: Sendable {
 
     /// About 64 MiB of entries: 4 billion records of batches of a thousand.
     package static let batchesMax = 4_000_000
+    /// A load ends when a partition has refused so many batches and taken none.
+    package static let refusalsMax: Int = 1000
 
     package mutating func acknowledge(batch: UInt64, baseOffset: UInt64) {
         acknowledged.append(Entry(baseOffset: baseOffset, batch: batch))

@@ -13,14 +13,18 @@ package struct KeyValueCodec: Sendable {
     package static let firstOfferedKey: UInt32 = 1 << 24
 
     package let seed: UInt64
+    /// The size of the largest value.
     package let valueBytes: Int
+    /// Sizes are spread evenly from this to `valueBytes`.
+    private let valueBytesLeast: Int
     private let tag: UInt32
 
-    package init(seed: UInt64, valueBytes: Int) {
-        precondition(
-            valueBytes >= KeyValueCodec.valueBytesMin, "a value holds at least its key's number and its version")
+    package init(seed: UInt64, valueBytes: Int) { self.init(seed: seed, sizes: valueBytes...valueBytes) }
+
+    package init(seed: UInt64, sizes: ClosedRange<Int>) {
+        precondition(sizes.lowerBound >= Self.valueBytesMin, "a value holds at least its key's number and its version")
         self.seed = seed
-        self.valueBytes = valueBytes
+        (valueBytesLeast, valueBytes) = (sizes.lowerBound, sizes.upperBound)
         tag = UInt32(truncatingIfNeeded: SeededRandom.mix(seed))
     }
 
@@ -44,7 +48,46 @@ package struct KeyValueCodec: Sendable {
         }
     }
 
-    /// Fills `buffer` (of `valueBytes`) with the value of a version; the bytes don't compress.
+    package var sizes: ClosedRange<Int> { valueBytesLeast...valueBytes }
+    /// The mean bytes of a key and its value.
+    package var payloadBytes: Int { Self.keyBytes + (valueBytesLeast + valueBytes) / 2 }
+    /// The most bytes that a request needs.
+    package var scratchBytes: Int { 2 * Self.keyBytes + valueBytes }
+
+    private func size(key: UInt32, version: UInt32) -> Int {
+        guard valueBytesLeast < valueBytes else { return valueBytes }
+        return valueBytesLeast + Int(SeededRandom.mix(UInt64(key) << 32 | UInt64(version)) % UInt64(sizes.count))
+    }
+
+    private func written(_ key: UInt32, in scratch: UnsafeMutableRawBufferPointer) -> UnsafeRawBufferPointer {
+        writeKey(key, into: scratch)
+        return UnsafeRawBufferPointer(rebasing: scratch[..<Self.keyBytes])
+    }
+
+    package func get(_ key: UInt32, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        .get(key: written(key, in: scratch))
+    }
+
+    package func put(
+        _ key: UInt32, version: UInt32, expirySeconds: Int = 0, in scratch: UnsafeMutableRawBufferPointer
+    ) -> Request {
+        let value = UnsafeMutableRawBufferPointer(
+            rebasing: scratch[Self.keyBytes..<Self.keyBytes + size(key: key, version: version)])
+        writeValue(key: key, version: version, into: value)
+        return .put(key: written(key, in: scratch), value: UnsafeRawBufferPointer(value), expirySeconds: expirySeconds)
+    }
+
+    package func scan(_ keys: Range<UInt32>, limit: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        let end = written(keys.upperBound, in: UnsafeMutableRawBufferPointer(rebasing: scratch[Self.keyBytes...]))
+        return .scan(key: written(keys.lowerBound, in: scratch), end: end, limit: limit)
+    }
+
+    /// The number of the key that a value says it belongs to.
+    package func claimedKey(of value: UnsafeRawBufferPointer) -> UInt32? {
+        value.count >= Self.valueBytesMin ? UInt32(littleEndian: value.loadUnaligned(as: UInt32.self)) : nil
+    }
+
+    /// Fills `buffer` with the value of a version; the bytes don't compress.
     package func writeValue(key: UInt32, version: UInt32, into buffer: UnsafeMutableRawBufferPointer) {
         buffer.storeBytes(of: key.littleEndian, toByteOffset: 0, as: UInt32.self)
         buffer.storeBytes(of: version.littleEndian, toByteOffset: 4, as: UInt32.self)
@@ -64,9 +107,9 @@ package struct KeyValueCodec: Sendable {
 
     /// Returns the version if `bytes` exactly matches a value that this run generates for `key`.
     package func version(of key: UInt32, in bytes: UnsafeRawBufferPointer) -> UInt32? {
-        guard bytes.count == valueBytes else { return nil }
-        guard UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self)) == key else { return nil }
+        guard claimedKey(of: bytes) == key else { return nil }
         let version = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
+        guard bytes.count == size(key: key, version: version) else { return nil }
         var filler = SeededRandom(seed: seed, stream: UInt64(key) << 32 | UInt64(version))
         var offset = 8
         while offset + 8 <= bytes.count {

@@ -13,13 +13,18 @@ package struct KeyValueLedger: Sendable {
     private(set) var unknownCount = 0
     /// For keys with concurrent writes: the newest acknowledged version that the key may hold.
     private var contended: [UInt32: UInt32] = [:]
+    /// For keys that expire: the time before which each must still be there.
+    private var expiries: [UInt64] = []
     /// Keys in the order of their first acknowledgement.
     package private(set) var written: [UInt32] = []
 
     /// The number of writes without a known outcome at which a closed loop stops the run. The ledger itself keeps more.
     static let unknownMax = 200_000
 
-    package var isFull: Bool { unknownCount >= KeyValueLedger.unknownMax }
+    /// Why a load on these keys must end.
+    package var failure: LoadGenError? {
+        unknownCount < Self.unknownMax ? nil : .cluster("too many writes ended without an answer; the run stops")
+    }
 
     package init(keys: Range<UInt32>) {
         self.keys = keys
@@ -46,6 +51,16 @@ package struct KeyValueLedger: Sendable {
         let newest = max(before, acknowledged[index], version)
         acknowledged[index] = max(acknowledged[index], min(oldest ?? version, version))
         if newest > acknowledged[index] { contended[key] = newest } else if before > 0 { contended[key] = nil }
+    }
+
+    /// Notes that an acknowledged write lets the key expire, at `time` or later.
+    package mutating func allowExpiry(_ key: UInt32, from time: UInt64) {
+        if expiries.isEmpty { expiries = Array(repeating: 0, count: keys.count) }
+        expiries[Int(key - keys.lowerBound)] = time
+    }
+
+    package func mayHaveExpired(_ key: UInt32, at time: UInt64) -> Bool {
+        !expiries.isEmpty && expiries[Int(key - keys.lowerBound)] <= time
     }
 
     /// The write may or may not have been applied, now or later.

@@ -31,6 +31,14 @@ package struct ArrivalSchedule: Sendable {
         }
     }
 
+    /// Passes the next operation, and at a high rate all that are due with it within a millisecond and before `limit`.
+    /// - Returns: how many it has passed.
+    package mutating func skip(before limit: UInt64) -> Int {
+        let count = Int(min(Double(limit - min(due, limit)), 1e6) / spacing)
+        if count > 1 { offset += Double(count) * spacing } else { advance() }
+        return max(count, 1)
+    }
+
     package mutating func advance() {
         guard let word = random?.next() else {
             offset += spacing

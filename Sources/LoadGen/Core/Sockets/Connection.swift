@@ -1,6 +1,5 @@
-// One non-blocking connection that sends bytes and parses RESP, HTTP or NATS replies. It knows nothing of operations,
-// keys or clocks. It must not block, and must not allocate once its buffers have grown. Only the TLS library allocates
-// for each request.
+// One non-blocking connection, with TLS and RESP's sign-in. It knows nothing of operations, keys or clocks. It must
+// not block, and must not allocate once its buffers have grown. Only the TLS library allocates for each request.
 import Glibc
 import NIOSSL
 import StrataClient
@@ -9,6 +8,16 @@ import StrataClient
 final class Connection {
     enum State {
         case closed, connecting, open
+    }
+
+    /// What follows the TCP connection.
+    enum Handshake {
+        /// The connection signs in.
+        case resp
+        /// Each request carries the credentials.
+        case http
+        /// As `http`, and TLS asks for HTTP/2.
+        case grpc
     }
 
     private(set) var state = State.closed
@@ -21,7 +30,7 @@ final class Connection {
     private var incomingEnd = 0
     private var tls: TLSSession?
     private let access = ClusterAccess.current
-    private let speaksGRPC: Bool
+    private let handshake: Handshake
     private var address: SocketAddress?
     /// The socket is connected, and the answer to the greeting has not come yet.
     private var isGreeting = false
@@ -30,13 +39,9 @@ final class Connection {
 
     static let incomingBytesMax = RESPParser.bulkBytesMax + RESPParser.lineBytesMax
 
-    /// - Parameters:
-    ///   - requestBytesMax: the largest request that will be written; the outgoing buffer holds one.
-    ///   - speaksGRPC: TLS asks for HTTP/2, and the owner signs in itself.
-    init(requestBytesMax: Int, incomingBytes: Int = 4096, speaksGRPC: Bool = false) {
-        self.speaksGRPC = speaksGRPC
-        let greetingBytes = access.respGreeting?.count ?? 0
-        outgoing = .allocate(byteCount: max(requestBytesMax, greetingBytes), alignment: 16)
+    init(_ handshake: Handshake, incomingBytes: Int = 4096) {
+        self.handshake = handshake
+        outgoing = .allocate(byteCount: 512, alignment: 16)
         incoming = .allocate(byteCount: incomingBytes, alignment: 16)
     }
 
@@ -66,19 +71,16 @@ final class Connection {
             close()
             return false
         }
-        if let context = speaksGRPC ? access.grpcContext : access.context, let address {
+        if let context = handshake == .grpc ? access.grpcContext : access.context, let address {
             tls = try? TLSSession(socket: descriptor, to: address, context: context)
             guard tls != nil else { return false }
         }
-        guard !speaksGRPC, let greeting = access.respGreeting else {
+        guard handshake == .resp, let greeting = access.respGreeting else {
             state = .open
             return true
         }
         isGreeting = true
-        compose { buffer in
-            buffer.copyBytes(from: greeting)
-            return greeting.count
-        }
+        write(greeting)
         return flush()
     }
 
@@ -91,13 +93,13 @@ final class Connection {
     private func continueGreeting() -> Bool {
         let isAlive = receive() && flush()
         if tls?.failure != nil { refusal = tlsRefusal }
-        switch nextReply() {
+        switch RESPParser.parse(received) {
         case .incomplete: return isAlive
         case .malformed: return false
         case .reply(let reply):
             if reply.kind == .error { refusal = String(decoding: reply.payload, as: UTF8.self) }
             guard reply.kind == .status else { return false }
-            consume(reply)
+            consume(bytes: reply.byteCount)
             isGreeting = false
             state = .open
             return isAlive
@@ -120,17 +122,37 @@ final class Connection {
 
     var hasUnsentBytes: Bool { tls?.hasUnsentBytes ?? (outgoingStart < outgoingEnd) }
 
-    /// Lets `write` put one request into the empty outgoing buffer; it returns how many bytes it wrote.
-    func compose(_ write: (UnsafeMutableRawBufferPointer) -> Int) {
-        precondition(!hasUnsentBytes, "one request at a time: the last one is not sent yet")
-        outgoingStart = 0
-        outgoingEnd = write(outgoing)
-        tls?.write(UnsafeRawBufferPointer(rebasing: outgoing[..<outgoingEnd]))
+    /// What was written and not flushed; valid until the next write.
+    var unsent: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: outgoing[outgoingStart..<outgoingEnd]) }
+
+    /// Lets `fill` append at most `bytesMax` bytes to what the next `flush()` sends; it returns how many it wrote. The
+    /// requests in flight bound the buffer. Unsafe: `fill` must not keep the pointer.
+    func write(bytesMax: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Int) {
+        if outgoingEnd + bytesMax > outgoing.count {
+            let unsent = unsent
+            let larger = UnsafeMutableRawBufferPointer.allocate(
+                byteCount: max(outgoing.count, 2 * unsent.count + bytesMax), alignment: 16)
+            larger.copyMemory(from: unsent)
+            outgoing.deallocate()
+            (outgoing, outgoingStart, outgoingEnd) = (larger, 0, unsent.count)
+        }
+        outgoingEnd += fill(UnsafeMutableRawBufferPointer(rebasing: outgoing[outgoingEnd...]))
+    }
+
+    func write(_ bytes: [UInt8]) {
+        write(bytesMax: bytes.count) { buffer in
+            bytes.withUnsafeBytes { buffer.copyMemory(from: $0) }
+            return bytes.count
+        }
     }
 
     /// Sends what the socket takes. False when the connection is broken.
     func flush() -> Bool {
-        if let tls { return tls.flush() }
+        if let tls {
+            if outgoingEnd > 0 { tls.write(UnsafeRawBufferPointer(rebasing: outgoing[..<outgoingEnd])) }
+            outgoingEnd = 0
+            return tls.flush()
+        }
         while outgoingStart < outgoingEnd {
             let count = send(
                 descriptor, outgoing.baseAddress! + outgoingStart, outgoingEnd - outgoingStart,
@@ -141,6 +163,7 @@ final class Connection {
             }
             outgoingStart += count
         }
+        (outgoingStart, outgoingEnd) = (0, 0)
         return true
     }
 
@@ -162,13 +185,8 @@ final class Connection {
         }
     }
 
-    /// The next reply among the received bytes. The caller passes a reply to `consume` when it is done with it.
-    func nextReply() -> RESPParse { .first(in: received) }
-
     /// The bytes that are not consumed yet; valid until the next read.
     var received: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: incoming[incomingStart..<incomingEnd]) }
-
-    func consume(_ reply: RESPReply) { consume(bytes: reply.byteCount) }
 
     func consume(bytes: Int) {
         incomingStart += bytes

@@ -39,7 +39,7 @@ struct ConnectionSet: ~Copyable {
         connections[slot].close()
     }
 
-    /// Sends the request that was composed, as far as the socket takes it. False when the connection is broken.
+    /// Sends the request that was written, as far as the socket takes it. False when the connection is broken.
     func send(_ slot: Int) -> Bool {
         let connection = connections[slot]
         guard connection.flush() else { return false }

@@ -6,8 +6,8 @@ import UserInput
 package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     package let host: String
     package let port: UInt16
-    /// Network byte order.
-    private let address: UInt32
+    /// The bytes of the resolver's `sockaddr_in`, port included.
+    private let address: SIMD16<UInt8>
 
     package var description: String { "\(host):\(port)" }
 
@@ -25,7 +25,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         hints.ai_family = AF_INET
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &found) == 0, let found else {
+        guard getaddrinfo(host, String(port), &hints, &found) == 0, let found else {
             throw LoadGenError.usage("the host name '\(host)' can't be resolved to an IPv4 address; check its spelling")
         }
         defer { freeaddrinfo(found) }
@@ -34,7 +34,15 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         }
         self.host = host
         self.port = port
-        address = resolved.withMemoryRebound(to: sockaddr_in.self, capacity: 1) { $0.pointee.sin_addr.s_addr }
+        // Unsafe: with AF_INET the resolver's address has 16 bytes.
+        address = UnsafeRawPointer(resolved).loadUnaligned(as: SIMD16<UInt8>.self)
+    }
+
+    private func call(_ function: (UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
+        // Unsafe: a `sockaddr` has the same 16 bytes.
+        withUnsafePointer(to: unsafeBitCast(address, to: sockaddr.self)) {
+            function($0, socklen_t(MemoryLayout<sockaddr>.size))
+        }
     }
 
     /// Opens a non-blocking TCP socket and begins to connect it, with Nagle's delay off.
@@ -45,15 +53,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         guard socket >= 0 else { return -1 }
         var one: Int32 = 1
         setsockopt(socket, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))
-        var target = sockaddr_in()
-        target.sin_family = sa_family_t(AF_INET)
-        target.sin_port = port.bigEndian
-        target.sin_addr.s_addr = address
-        let result = withUnsafePointer(to: &target) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                connect(socket, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
+        let result = call { connect(socket, $0, $1) }
         if result != 0, errno != EINPROGRESS {
             let code = errno
             close(socket)
@@ -70,15 +70,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         guard socket >= 0 else { return -1 }
         var one: Int32 = 1
         setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
-        var place = sockaddr_in()
-        place.sin_family = sa_family_t(AF_INET)
-        place.sin_port = port.bigEndian
-        place.sin_addr.s_addr = address
-        let result = withUnsafePointer(to: &place) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(socket, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
+        let result = call { bind(socket, $0, $1) }
         guard result == 0, Glibc.listen(socket, 128) == 0 else {
             let code = errno
             close(socket)

@@ -5,46 +5,62 @@ package struct RESPRequest {
     private let buffer: UnsafeMutableRawBufferPointer
     package private(set) var byteCount = 0
 
-    /// Room for every byte of framing that a command of three arguments needs, beside the arguments.
+    /// Room for every byte of framing that a command of five arguments needs, beside the arguments.
     package static let overheadBytes = 96
 
     package init(into buffer: UnsafeMutableRawBufferPointer) {
         self.buffer = buffer
     }
 
-    /// `SET key value`; `key` and `value` fill their regions of the buffer themselves.
-    package static func set(
-        into buffer: UnsafeMutableRawBufferPointer, keyCount: Int, valueCount: Int,
-        key: (UnsafeMutableRawBufferPointer) -> Void, value: (UnsafeMutableRawBufferPointer) -> Void
+    /// `SET key value [EX seconds]`
+    static func set(
+        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, expirySeconds: Int = 0,
+        into buffer: UnsafeMutableRawBufferPointer
     ) -> Int {
         var request = RESPRequest(into: buffer)
-        request.text("*3\r\n$3\r\nSET\r\n")
-        request.bulk(keyCount, key)
-        request.bulk(valueCount, value)
+        request.text(expirySeconds > 0 ? "*5\r\n$3\r\nSET\r\n" : "*3\r\n$3\r\nSET\r\n")
+        request.bulk(key)
+        request.bulk(value)
+        if expirySeconds > 0 {
+            request.text("$2\r\nEX\r\n")
+            var digits = String(expirySeconds)
+            digits.withUTF8 { request.bulk(UnsafeRawBufferPointer($0)) }
+        }
         return request.byteCount
     }
 
     /// `GET key`
-    package static func get(
-        into buffer: UnsafeMutableRawBufferPointer, keyCount: Int, key: (UnsafeMutableRawBufferPointer) -> Void
-    ) -> Int {
+    static func get(_ key: UnsafeRawBufferPointer, into buffer: UnsafeMutableRawBufferPointer) -> Int {
         var request = RESPRequest(into: buffer)
         request.text("*2\r\n$3\r\nGET\r\n")
-        request.bulk(keyCount, key)
+        request.bulk(key)
         return request.byteCount
     }
 
     /// `DEL key …`
-    /// - Parameter key: writes the key with that number, counted from 0.
-    package static func delete(
-        into buffer: UnsafeMutableRawBufferPointer, count: Int, keyCount: Int,
-        key: (Int, UnsafeMutableRawBufferPointer) -> Void
+    /// - Parameter keys: of `keyBytes` each, back to back.
+    static func delete(
+        _ keys: UnsafeRawBufferPointer, of keyBytes: Int, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int {
         var request = RESPRequest(into: buffer)
         request.text("*")
-        request.number(count + 1)
+        request.number(keys.count / keyBytes + 1)
         request.text("\r\n$3\r\nDEL\r\n")
-        for index in 0..<count { request.bulk(keyCount) { key(index, $0) } }
+        for start in stride(from: 0, to: keys.count, by: keyBytes) {
+            request.bulk(UnsafeRawBufferPointer(rebasing: keys[start..<start + keyBytes]))
+        }
+        return request.byteCount
+    }
+
+    /// `XADD stream * v record`
+    static func append(
+        _ record: UnsafeRawBufferPointer, to stream: UnsafeRawBufferPointer, into buffer: UnsafeMutableRawBufferPointer
+    ) -> Int {
+        var request = RESPRequest(into: buffer)
+        request.text("*5\r\n$4\r\nXADD\r\n")
+        request.bulk(stream)
+        request.text("$1\r\n*\r\n$1\r\nv\r\n")
+        request.bulk(record)
         return request.byteCount
     }
 
@@ -55,12 +71,13 @@ package struct RESPRequest {
         byteCount += count
     }
 
-    private mutating func bulk(_ count: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+    private mutating func bulk(_ bytes: UnsafeRawBufferPointer) {
+        let count = bytes.count
         text("$")
         number(count)
         text("\r\n")
         precondition(byteCount + count <= buffer.count, "the connection's buffer is too small for the request")
-        fill(UnsafeMutableRawBufferPointer(rebasing: buffer[byteCount..<byteCount + count]))
+        UnsafeMutableRawBufferPointer(rebasing: buffer[byteCount..<byteCount + count]).copyMemory(from: bytes)
         byteCount += count
         text("\r\n")
     }

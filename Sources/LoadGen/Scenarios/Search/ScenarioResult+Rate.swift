@@ -1,19 +1,28 @@
-// Conversions between a `RatePoint` and a report's row.
+// Conversions between a loop's tally, a `RatePoint` and a report's row.
 import LabKit
+import LoadCore
 
 extension ScenarioResult {
-    /// The row of an offered rate.
-    /// - Parameter operationBytes: payload of one operation.
+    /// - Parameters:
+    ///   - offered: per second; nil for a closed loop.
+    ///   - operationBytes: payload of one operation.
+    ///   - seconds: how long a load ran that ended before its window.
     init(
-        _ point: RatePoint, scenario: String, operation: String, title: String, clients: Int, operationBytes: Int
+        _ tally: LoopTally, scenario: String, operation: String, title: String, clients: Int, offered: Double?,
+        operationBytes: Int, seconds: Double? = nil
     ) {
+        let rate = Double(tally.completed) / (seconds ?? tally.windowSeconds)
         self.init(
-            scenario: scenario, operation: operation, title: title, loop: .open, clients: clients,
-            windowSeconds: point.windowSeconds, counts: point.counts, operationsPerSecond: point.achievedPerSecond,
-            payloadBytesPerSecond: point.achievedPerSecond * Double(operationBytes))
-        offeredPerSecond = point.offeredPerSecond
-        response = point.response
-        cost = point.cost
+            scenario: scenario, operation: operation, title: title, loop: offered == nil ? .closed : .open,
+            clients: clients, windowSeconds: seconds ?? tally.windowSeconds, counts: tally.counts,
+            operationsPerSecond: rate, payloadBytesPerSecond: rate * Double(operationBytes))
+        offeredPerSecond = offered
+        if offered == nil {
+            service = LatencySummary(tally.latencies)
+        } else {
+            response = LatencySummary(tally.latencies)
+        }
+        if seconds == nil { stallSeconds = tally.stallSeconds }
     }
 }
 

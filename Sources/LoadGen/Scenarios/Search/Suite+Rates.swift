@@ -12,107 +12,51 @@ extension Suite {
     private static let stepsAroundKnee = 3
 
     /// Loads the cluster at the rates of a plan and judges each.
-    func measureRates(_ plan: RatePlan) throws(LoadGenError) {
-        report.curve = RateCurve(workload: plan.name, objective: plan.objective.description)
-        switch plan.workload {
-        case .keyValueWrite where !target.respEndpoints.isEmpty:
-            let live: LiveCounters = begin(plan)
-            // Followers would only forward.
-            let endpoints = try target.keyLeader().map { [$0] } ?? target.respEndpoints
-            var load = KeyValueRateLoad(endpoints: endpoints, codec: codec, plan: plan, footprint: footprint)
-            defer {
-                ledgers += load.ledgers
-                say(load.firstError)
-            }
-            try measureRates(plan) { rate, seconds throws(LoadGenError) in
-                try load.offer(rate, windowSeconds: seconds, live: live)
-            }
-        case .keyValueWrite, .keyMix:
-            return try measureMix(plan)
-        case .produce, .deliver:
-            let live: LiveCounters = begin(plan)
-            let load = BatchRateLoad(batchPlan(plan), plan: plan)
-            try Blocking.run { try await load.createTopic() }
-            defer {
-                ingest = (load.ingest, load.ledgers)
-                say(load.firstError)
-            }
-            try measureRates(plan) { rate, seconds throws(LoadGenError) in
-                try Blocking.run { try await load.offer(rate, windowSeconds: seconds, live: live) }
-            }
-        }
-        let isDelivery: Bool = plan.workload == .deliver
-        guard !plan.workload.isAboutKeys else {
-            return conclude(plan, "put", "SET over RESP, each key once", clients: KeyValueRateLoad.connections)
-        }
-        let readers: String = plan.readers > 1 ? "\(plan.readers) readers have it" : "a reader has it"
-        conclude(
-            plan, isDelivery ? "produce to consume" : "produce",
-            "batches of \(plan.recordsPerBatch), \(isDelivery ? "until \(readers)" : "acks=quorum")",
-            clients: self.plan.partitions)
-    }
-
-    private func begin(_ plan: RatePlan) -> LiveCounters {
-        let live: LiveCounters = LiveCounters()
+    func measureRates(_ rates: RatePlan, of workload: WorkloadPlan) throws(LoadGenError) {
+        let name = workload.workload.row
+        report.curve = RateCurve(workload: name, objective: rates.objective.description)
+        let seconds = rates.expectedTrials * (plan.warmupSeconds + plan.writeSeconds)
+        var unpaced = workload
+        unpaced.rate = nil
+        var load = try prepare(unpaced, seconds: 2 * seconds)
+        let live = LiveCounters()
         progress.begin(
-            plan.isSearch ? "search" : "sweep", "\(plan.name) under \(plan.objective), Poisson arrivals",
-            seconds: plan.expectedSeconds, live: live, loop: .open)
+            rates.isSearch ? "search" : "sweep", "\(name) under \(rates.objective), Poisson arrivals", seconds: seconds,
+            live: live, loop: .open)
         costs.begin(live)
-        return live
-    }
-
-    /// Writes the keys once, and offers the mix on them at each rate.
-    private func measureMix(_ plan: RatePlan) throws(LoadGenError) {
-        var workload: WorkloadPlan = WorkloadPlan(workload: plan.named ?? .keyWrite)
-        workload.mix = workload.workload.mix ?? workload.mix
-        workload.distribution = workload.workload.distribution
-        var keys: KeyValuePlan = try leaderPlan(plan.windowSeconds)
-        keys.warmupSeconds = plan.warmupSeconds
-        keys.giveUpSeconds = plan.giveUpSeconds
-        var clients: [MixedClients] = try writeKeys(workload, keys, seconds: 2 * plan.expectedSeconds)
-        let live: LiveCounters = begin(plan)
+        // The last trial of each rate, as rows.
+        var rows: [Double: [ScenarioResult]] = [:]
         var firstError: String?
-        try measureRates(plan) { rate, seconds throws(LoadGenError) in
-            keys.windowSeconds = seconds
-            let outcomes: [ClosedLoopOutcome<MixedClients>] = try mix(clients, keys, rate: rate, live: live)
-            clients = outcomes.map(\.workload)
-            firstError = firstError ?? outcomes.lazy.compactMap(\.firstError).first
-            return RateTrial(rate, outcomes)
+        try measureRates(rates) { rate, seconds throws(LoadGenError) in
+            let result = try load.run(rate: rate, seconds: seconds, live: live)
+            firstError = firstError ?? result.firstError
+            let row = "\(name)_\(rates.isSearch ? "sustained" : "knee")"
+            rows[rate] = load.rows(result, named: row, of: workload, rate: rate)
+            if result.unconnected > 0, !report.checks.contains(where: { $0.check == "\(name)_connections" }) {
+                checkConnections(name, result)
+            }
+            return RateTrial(offeredPerSecond: rate, result.all)
         }
-        say(firstError)
-        conclude(plan, "mixed", title(of: workload, keys), clients: keys.clients)
-        check(clients, of: workload)
-    }
-
-    private func say(_ firstError: String?) {
         if let firstError { progress.say("the first error: \(firstError)") }
-    }
-
-    private func batchPlan(_ plan: RatePlan) -> IngestPlan {
-        var ingest = IngestPlan(
-            endpoints: target.grpcEndpoints, topic: "rates-\(codec.tagText)",
-            partitions: UInt32(self.plan.partitions), warmupSeconds: plan.warmupSeconds,
-            windowSeconds: plan.windowSeconds, seed: codec.seed, timestamp: started.milliseconds)
-        ingest.recordsPerBatch = plan.recordsPerBatch
-        ingest.batchesInFlight = RatePlan.batchesInFlight
-        return ingest
+        conclude(rates, of: workload, rows: rows)
+        finish(load, of: workload)
     }
 
     private typealias Offer = (_ rate: Double, _ seconds: Double) throws(LoadGenError) -> RateTrial
 
     private func measureRates(_ plan: RatePlan, _ offer: Offer) throws(LoadGenError) {
         if plan.isSearch { return try search(plan, offer) }
-        for rate in plan.rates { _ = try measure(rate, plan.windowSeconds, plan, offer) }
+        for rate in plan.rates { _ = try measure(rate, self.plan.writeSeconds, plan, offer) }
         guard plan.rates.isEmpty else { return }
         var (rate, good) = (plan.firstRate, 0.0)
-        while rate <= RateSearch.rateMax, try measure(rate, plan.windowSeconds, plan, offer).isSustained {
+        while rate <= RateSearch.rateMax, try measure(rate, self.plan.writeSeconds, plan, offer).isSustained {
             good = rate
             rate *= 2
         }
         guard good > 0 else { return }
         for step in 1...Self.stepsAroundKnee {
             let between = good + (rate - good) * Double(step) / Double(Self.stepsAroundKnee + 1)
-            _ = try measure(RateSearch.rounded(between), plan.windowSeconds, plan, offer)
+            _ = try measure(RateSearch.rounded(between), self.plan.writeSeconds, plan, offer)
         }
     }
 
@@ -121,10 +65,10 @@ extension Suite {
         while true {
             switch search.next {
             case .probe(let rate):
-                search.record(isSustained: try measure(rate, plan.windowSeconds, plan, offer).isSustained)
+                search.record(isSustained: try measure(rate, self.plan.writeSeconds, plan, offer).isSustained)
             case .confirm(let rate):
-                let debt = plan.workload.isAboutKeys ? target.compactionDebt() : nil
-                let point = try measure(rate, plan.windowSeconds * RatePlan.confirmationFactor, plan, offer)
+                let debt = self.plan.workload?.workload.mix != nil ? target.compactionDebt() : nil
+                let point = try measure(rate, self.plan.writeSeconds * RatePlan.confirmationFactor, plan, offer)
                 if point.isSustained { report.curve?.sustained = point }
                 if point.isSustained, let debt, let after = target.compactionDebt() {
                     report.checks.append(CompactionDebt.check(before: debt, after: after))
@@ -150,35 +94,17 @@ extension Suite {
     }
 
     /// Adds the sustained rate or the knee to the report, with its checks.
-    private func conclude(_ plan: RatePlan, _ operation: String, _ title: String, clients: Int) {
-        let answer = plan.isSearch ? report.curve?.sustained : report.curve?.knee
-        if let answer {
-            if !plan.thresholds.isEmpty { checkThresholds(plan.thresholds, of: answer) }
-        } else {
-            addThresholdCheck(misses: ["no rate keeps \(plan.objective)"])
-        }
-        guard let answer else { return }
-        report.scenarios.append(
-            ScenarioResult(
-                answer, scenario: "\(plan.name)_\(plan.isSearch ? "sustained" : "knee")",
-                operation: operation,
-                title: title + ", Poisson arrivals; "
-                    + "\(plan.isSearch ? "highest rate that keeps" : "knee, under") \(plan.objective)",
-                clients: clients,
-                operationBytes: plan.workload.isAboutKeys ? KeyValueCodec.keyBytes + codec.valueBytes : 100))
+    private func conclude(_ rates: RatePlan, of workload: WorkloadPlan, rows: [Double: [ScenarioResult]]) {
+        guard let answer = rates.isSearch ? report.curve?.sustained : report.curve?.knee,
+            var rows = rows[answer.offeredPerSecond]
+        else { return addThresholdCheck(misses: ["no rate keeps \(rates.objective)"]) }
+        rows[0].title += "; \(rates.isSearch ? "highest rate that keeps" : "knee, under") \(rates.objective)"
+        rows[0].cost = answer.cost
+        // A released search of writes names its operation so.
+        if workload.mix == KeyValueMix(update: 100) { rows[0].operation = "put" }
+        checkThresholds(workload.thresholds, of: rows)
+        report.scenarios += rows
         checkLateness(of: answer)
-    }
-
-    /// Adds a check that `point` meets the user's thresholds.
-    func checkThresholds(_ thresholds: [Objective], of point: RatePoint) {
-        addThresholdCheck(misses: thresholds.flatMap { $0.misses(of: point) })
-    }
-
-    private func addThresholdCheck(misses: [String]) {
-        report.checks.append(
-            Check(
-                Check.threshold, passed: misses.isEmpty,
-                detail: misses.isEmpty ? "all thresholds are kept" : misses.joined(separator: "; "), voidsRun: false))
     }
 
     /// Whether the generator itself was in time.

@@ -1,5 +1,6 @@
 // Measures what the operations of a scenario cost the servers. It reads their counters only while no load runs: before
 // the warm-up and after the last answer. So the counters and the operations cover the same span.
+import Glibc
 import LabCluster
 import LabKit
 import LoadCore
@@ -9,6 +10,8 @@ import StrataClient
 struct CostMeter {
     private let read: () -> [ServerCounters]
     private var span: (live: LiveCounters, operations: UInt64, counters: [ServerCounters])?
+    /// This process's processor time when the span began.
+    private var ownSeconds: Double?
 
     /// - Parameter read: returns the counters of every server, or nothing when one does not answer.
     init(read: @escaping () -> [ServerCounters]) {
@@ -18,6 +21,16 @@ struct CostMeter {
     /// Starts a span whose operations `live` counts.
     mutating func begin(_ live: LiveCounters) {
         span = (live, live.snapshot.counts.ok, read())
+        ownSeconds = ServerProcess.processorSeconds(of: getpid())
+    }
+
+    /// What an operation of the span has cost this process so far; nil when unknown.
+    var generatorSecondsPerOperation: Double? {
+        guard let span, let before = ownSeconds, let now = ServerProcess.processorSeconds(of: getpid()) else {
+            return nil
+        }
+        let operations = span.live.snapshot.counts.ok - span.operations
+        return operations > 0 ? (now - before) / Double(operations) : nil
     }
 
     /// Ends the span and starts the next one.

@@ -10,7 +10,11 @@ package import LoadCore
 import UserInput
 
 package struct LabOptions: ParsableArguments {
-    @Option(help: "Use this running cluster instead of starting one: any address of any node, host:port,…")
+    @Option(
+        help: """
+            Use this running cluster instead of starting one: any address of any node, host:port,… For a workload on \
+            another system, write redis://, etcd:// or kafka:// before its addresses.
+            """)
     package var endpoints: String?
 
     @Option(help: "Deprecated: with --endpoints, send keys to these RESP addresses instead of the advertised ones.")
@@ -33,8 +37,9 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "Clients of the closed loops (default: 64).", transform: TypedOption.count)
     package var clients: Int?
 
-    @Option(help: "Bytes of a key-value value (default: 256).", transform: TypedOption.bytes)
-    var valueSize: Int?
+    @Option(
+        help: "Bytes of a key-value value, or a range such as 100..4KiB (default: 256).", transform: LabOptions.sizes)
+    var valueSize: ClosedRange<Int>?
 
     @Option(help: "Partitions that ingest writes to at once (default: 6).", transform: TypedOption.count)
     package var partitions: Int?
@@ -191,7 +196,8 @@ package struct LabOptions: ParsableArguments {
         var plan = SuitePlan(kind, seed: seed, command: command)
         plan.nodes = nodes ?? 3
         plan.clients = clients ?? plan.clients
-        plan.valueBytes = valueSize ?? plan.valueBytes
+        plan.valueBytes = valueSize?.upperBound ?? plan.valueBytes
+        if let valueSize, valueSize.lowerBound < valueSize.upperBound { plan.valueBytesLeast = valueSize.lowerBound }
         plan.trials = trials ?? (kind == .failover ? 30 : SuitePlan.trialsQuick)
         plan.partitions = partitions ?? plan.partitions
         plan.injectsFaults = !noFailover
@@ -223,7 +229,9 @@ package struct LabOptions: ParsableArguments {
         try live.check()
         try LabOptions.check("nodes", plan.nodes, 1...SuitePlan.nodesMax)
         try LabOptions.check("clients", plan.clients, 1...SuitePlan.clientsMax)
-        try LabOptions.check("value-size", plan.valueBytes, KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax)
+        for size in [plan.valueSizes.lowerBound, plan.valueBytes] {
+            try LabOptions.check("value-size", size, KeyValueCodec.valueBytesMin...SuitePlan.valueBytesMax)
+        }
         try LabOptions.check("trials", plan.trials, 1...SuitePlan.trialsMax)
         try LabOptions.check("partitions", plan.partitions, 1...SuitePlan.partitionsMax)
         if plan.isAboutFaults, noFailover {
@@ -280,7 +288,7 @@ package struct LabOptions: ParsableArguments {
     package func processes(of target: Target) throws(LoadGenError) -> [Int32] {
         guard let serverProcesses else {
             let addresses = target.running?.grpcEndpoints.compactMap { try? SocketAddress(parsing: $0) }
-            return ServerProcess.listening(at: addresses ?? target.etcdEndpoints).filter { $0 != getpid() }
+            return ServerProcess.listening(at: addresses ?? target.foreignEndpoints).filter { $0 != getpid() }
         }
         var processes: Set<Int32> = []
         for word in TypedValue.list(serverProcesses) {
@@ -290,6 +298,17 @@ package struct LabOptions: ParsableArguments {
             processes.insert(pid)
         }
         return processes.sorted()
+    }
+
+    /// Parses `256`, `4KiB` or `100..4KiB`.
+    static func sizes(_ text: String) throws -> ClosedRange<Int> {
+        let ends = try text.replacing("...", with: "..").components(separatedBy: "..").map {
+            try TypedOption.bytes(TypedValue.trimmed($0))
+        }
+        guard ends.count <= 2, let first = ends.first, let last = ends.last, first <= last else {
+            throw InputError("\(TypedValue.quoted(text)) is not a range of sizes; write the smaller first: 100..4KiB")
+        }
+        return first...last
     }
 
     package static func check(_ name: String, _ value: Int, _ range: ClosedRange<Int>) throws(LoadGenError) {
@@ -303,7 +322,8 @@ package struct LabOptions: ParsableArguments {
     package func externalTarget(speaksEtcd: Bool = false) throws(LoadGenError) -> Target? {
         if let scriptedServer, !speaksEtcd { return .scripted(try SocketAddress(parsing: scriptedServer)) }
         guard let endpoints else { return nil }
-        let addresses: [String] = TypedValue.list(endpoints)
+        let (named, addresses) = ForeignSystem.named(in: TypedValue.list(endpoints))
+        let system = speaksEtcd ? .etcd : named
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
         var resp: [SocketAddress] = []
         for text in TypedValue.list(respEndpoints ?? "") {
@@ -315,8 +335,14 @@ package struct LabOptions: ParsableArguments {
         if typed.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
         // The environment's credentials are meant for Strata.
         ClusterAccess.current = try ClusterAccess(
-            arguments: access.arguments, environment: speaksEtcd ? [:] : ProcessInfo.processInfo.environment)
-        if speaksEtcd { return .etcd(try addresses.map(SocketAddress.init(parsing:))) }
+            arguments: access.arguments)
+        if let system {
+            let sockets = try addresses.map(SocketAddress.init(parsing:))
+            // A `redis://` address may also be that of a Strata node, which tells of its cluster.
+            if system != .redis || RunningCluster.isOtherRedis(at: sockets[0]) { return .foreign(system, sockets) }
+        }
+        ClusterAccess.current = try ClusterAccess(
+            arguments: access.arguments, environment: ProcessInfo.processInfo.environment)
         return .running(try RunningCluster(endpoints: addresses, resp: resp))
     }
 }

@@ -5,13 +5,12 @@ import Foundation
 package import LabCluster
 import LabKit
 package import LoadCore
-import Synchronization
 
 extension Suite {
     fileprivate static let chaosWritesPerSecond = 300.0
     private static let chaosPartitions: UInt32 = 2
     private static let chaosRecordsPerBatch = 20
-    private static let chaosBatchPause = Duration.milliseconds(40)
+    fileprivate static let chaosRecordsPerSecond: Double = 1000
     /// Keys are reserved for this much extra time, because the last fault may outlast the planned duration.
     private static let chaosDrainSeconds = 60.0
 
@@ -72,23 +71,19 @@ extension Suite {
         if !impossible.isEmpty { progress.say("chaos without \(words): \(why)") }
     }
 
-    static func chaosWrites(_ endpoints: [SocketAddress], seconds: Double) -> OpenLoopPlan {
+    func chaosWrites(_ endpoints: [SocketAddress]) -> OfferedWrites {
         let first = FailoverScenario.firstKey
-        let keys = UInt32(chaosWritesPerSecond * (seconds + chaosDrainSeconds))
-        return OpenLoopPlan(
-            endpoints: endpoints, connectionsPerEndpoint: 8, writesPerSecond: chaosWritesPerSecond,
-            keys: first..<first + keys)
+        let keys = UInt32(Self.chaosWritesPerSecond * (plan.chaosSeconds + Self.chaosDrainSeconds))
+        return OfferedWrites(
+            endpoints, connections: 8, perSecond: Self.chaosWritesPerSecond, keys: first..<first + keys, codec: codec)
     }
 
-    func chaosRecords(_ stop: OpenLoopControl) -> IngestPlan {
+    var chaosRecords: IngestPlan {
         var plan = IngestPlan(
             endpoints: target.grpcEndpoints, topic: "chaos-\(codec.tagText)",
             partitions: Suite.chaosPartitions, warmupSeconds: 0, windowSeconds: self.plan.chaosSeconds,
             seed: codec.seed, timestamp: started.milliseconds)
-        plan.recordsPerBatch = Suite.chaosRecordsPerBatch
-        plan.batchesInFlight = 2
-        plan.pause = Suite.chaosBatchPause
-        plan.isStopped = { stop.isStopping }
+        (plan.shape.records, plan.batchesInFlight) = (Suite.chaosRecordsPerBatch, 2)
         return plan
     }
 
@@ -156,18 +151,11 @@ final class ChaosLoad {
     let locks: LockWorkload?
     private let locking: Task<Void, any Error>
     private let transacting: Task<Void, any Error>
-    private let stop = OpenLoopControl()
-    private let control = OpenLoopControl()
     private let clients: Task<Void, any Error>
     private let writing: Task<Void, any Error>
-    private let ingest: Task<IngestOutcome, any Error>
-    private let ingestPlan: IngestPlan
-    private let writes: Mutex<WritesSlot>
-    private let connections: Int
-
-    private struct WritesSlot: ~Copyable {
-        var thread: OpenLoopThread?
-    }
+    private let writes: OfferedWrites
+    private var writesThread: LoopThread<OfferedWrites.Outcome>?
+    private var ingestThread: LoopThread<(TopicLoad, LoopResult)>?
 
     init(_ suite: Suite, cluster: EmbeddedCluster, live: LiveCounters) {
         let registers = HistoryRecorder(prefix: "register-\(suite.codec.tagText)")
@@ -190,46 +178,40 @@ final class ChaosLoad {
             seconds: suite.plan.chaosSeconds, hasOrder: hasOrder)
         self.keyspace = keyspace
         transacting = Task { try await keyspace.run() }
-        let plan = suite.chaosRecords(stop)
-        ingestPlan = plan
-        ingest = Task { try await IngestScenario.run(plan, live: LiveCounters()) }
-        let puts = Suite.chaosWrites(cluster.respEndpoints, seconds: suite.plan.chaosSeconds)
-        connections = puts.endpoints.count * puts.connectionsPerEndpoint
-        writes = Mutex(WritesSlot(thread: OpenLoopThread(puts, codec: suite.codec, control: control, live: live)))
+        writes = suite.chaosWrites(cluster.respEndpoints)
+        let (plan, control) = (suite.chaosRecords, LoopControl())
+        ingestThread = LoopThread(control) {
+            var load = try TopicLoad(plan)
+            let result = try load.run(rate: Suite.chaosRecordsPerSecond, control: control, live: LiveCounters())
+            return (load, result)
+        }
+        writesThread = writes.start(live: live)
     }
 
     /// When writes were acknowledged.
-    func acknowledged(since time: UInt64) -> [UInt64] { control.acknowledgements(since: time).map(\.completed) }
+    func acknowledged(since time: UInt64) -> [UInt64] { writes.control.acknowledgements(since: time).map(\.completed) }
 
     /// Stops the load and adds its ledgers and results to `suite`. The caller has stopped `keyspace` and `locks`.
     func finish(into suite: Suite, _ started: UInt64) throws(LoadGenError) {
         registers.stop()
         records.stop()
-        stop.stop()
-        let (clients, writing, ingest) = (clients, writing, ingest)
-        var thread: OpenLoopThread?
-        writes.withLock { slot in swap(&thread, &slot.thread) }
-        guard let thread = thread.take() else { return }
-        let written = try thread.finish()
+        let (clients, writing) = (clients, writing)
+        guard let puts = writesThread.take(), let batches = ingestThread.take() else { return }
+        writes.control.stop()
         let seconds = MonotonicClock.seconds(from: started, to: MonotonicClock.now())
+        // Both threads must end, whichever fails.
+        let ingested: Result<(TopicLoad, LoopResult), LoadGenError>
+        do throws(LoadGenError) { ingested = .success(try batches.finish()) } catch { ingested = .failure(error) }
+        let written = try puts.finish()
         suite.ledgers.append(written.ledger)
         try Blocking.run { try await clients.value }
         try Blocking.run { try await writing.value }
         try Blocking.run { [transacting] in try await transacting.value }
         try Blocking.run { [locking] in try await locking.value }
-        let rate = Double(written.counts.ok) / seconds
-        var result = ScenarioResult(
-            scenario: "chaos", operation: "put",
-            title: "SET over RESP to all nodes under faults; latency from the intended start, retries included",
-            loop: .open, clients: connections, windowSeconds: seconds, counts: written.counts,
-            operationsPerSecond: rate,
-            payloadBytesPerSecond: rate * Double(KeyValueCodec.keyBytes + suite.codec.valueBytes))
-        result.offeredPerSecond = Suite.chaosWritesPerSecond
-        result.response = LatencySummary(written.response)
-        suite.report.scenarios.append(result)
-        var ingested = try Blocking.run { try await ingest.value }
-        ingested.result.scenario = "chaos_ingest"
-        suite.ingest = (ingestPlan, ingested.ledgers)
-        suite.report.scenarios.append(ingested.result)
+        let title = "SET over RESP to all nodes under faults; latency from the intended start, retries included"
+        suite.report.scenarios.append(writes.row(written, scenario: "chaos", title: title, seconds: seconds))
+        let (load, result) = try ingested.get()
+        suite.ingest = (load.plan, load.ledgers)
+        suite.report.scenarios.append(load.row(result.all, scenario: "chaos_ingest", rate: Suite.chaosRecordsPerSecond))
     }
 }

@@ -7,6 +7,8 @@ extension Suite {
     /// Disturbs nodes again and again, and checks what clients saw meanwhile.
     package func failover(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         var scenario = failoverScenario(cluster)
+        // A comparison needs only the gaps.
+        if plan.isSample { return try conclude(try scenario.run(progress: progress), of: scenario) }
         let recorder = HistoryRecorder(prefix: "history-\(codec.tagText)")
         let (endpoints, seed) = (target.grpcEndpoints, plan.seed)
         let clients = Task { try await recorder.run(endpoints: endpoints, seed: seed) }
@@ -32,7 +34,7 @@ extension Suite {
         report.checks += verdict.checks
         judge(recorder.history)
         watchNodes()
-        conclude(outcome)
+        try conclude(outcome, of: scenario)
     }
 
     /// Repeatedly transfers key-value leadership in an external cluster.
@@ -49,29 +51,44 @@ extension Suite {
         var scenario = failoverScenario(members)
         var outcome = try scenario.run(progress: progress)
         outcome.result.cost = costs.lap()
-        conclude(outcome)
+        try conclude(outcome, of: scenario)
     }
 
     private var failoverPlan: FailoverPlan {
-        FailoverPlan(
+        var failover = FailoverPlan(
             fault: plan.fault, trials: plan.trials, settleSeconds: plan.settleSeconds, seed: plan.seed,
             connectionsPerEndpoint: plan.failoverConnections)
+        // On a slow machine, a third of what the run's writes reached leaves time for the checkers.
+        if let reached = report.scenarios.first(where: { $0.scenario == "kv_write" })?.operationsPerSecond {
+            failover.writesPerSecond = min(failover.writesPerSecond, max(50, (reached / 3).rounded()))
+        }
+        return failover
     }
 
     private func failoverScenario(_ cluster: any DisturbableCluster) -> FailoverScenario {
         let live = LiveCounters()
         progress.begin(
-            "failover", "\(plan.fault.rawValue) of \(plan.fault.victim) ×\(plan.trials) under 1 000 writes/s",
+            "failover",
+            "\(plan.fault.rawValue) of \(plan.fault.victim) ×\(plan.trials) under "
+                + "\(NumberText.rate(failoverPlan.writesPerSecond)) writes/s",
             seconds: Double(plan.trials) * (plan.settleSeconds + 2), live: live, loop: .open)
         // In an embedded cluster nodes restart and the checkers add load, so the cost of a write stays unknown.
         if target.running != nil { costs.begin(live) }
         return FailoverScenario(failoverPlan, cluster: cluster, codec: codec, live: live)
     }
 
-    private func conclude(_ outcome: FailoverOutcome) {
+    private func conclude(_ outcome: FailoverOutcome, of scenario: FailoverScenario) throws(LoadGenError) {
+        ledgers.append(outcome.ledger)
+        guard !outcome.failover.trials.isEmpty else {
+            guard plan.kind != .failover else { throw scenario.tooSlow }
+            return report.checks.append(Check("failover_rate", passed: false, detail: "\(scenario.tooSlow)"))
+        }
         report.scenarios.append(outcome.result)
         report.failover = outcome.failover
-        ledgers.append(outcome.ledger)
+        if let rate = outcome.result.offeredPerSecond, rate < FailoverPlan.writesPerSecondUsual {
+            let detail = "the machine is too busy or too slow for 1 000 writes/s, so it got \(NumberText.rate(rate))"
+            report.checks.append(Check("failover_rate", passed: false, detail: detail, voidsRun: false))
+        }
         report.checks.append(
             Check(
                 "failover_gap_measured", passed: !outcome.failover.isCensored,

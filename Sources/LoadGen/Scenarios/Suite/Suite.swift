@@ -22,6 +22,7 @@ package final class Suite {
     private var noise: NoiseLog
     package let progress: LoadCore.Progress
     let target: Target
+    let scenarios: [Scenario]
     var costs: CostMeter
     package let codec: KeyValueCodec
     var ledgers: [KeyValueLedger] = []
@@ -30,6 +31,8 @@ package final class Suite {
     var recordLog: RecordLogWorkload?
     /// Nil unless the cluster is external.
     private(set) var footprint: Footprint?
+    /// What the run must remove from a system that is not Strata.
+    var foreignData: ForeignData?
     /// Counts elections until faults begin.
     private var elections: ElectionWatch?
     private let startedAt: UInt64
@@ -38,6 +41,9 @@ package final class Suite {
     /// Reading back may take this long before it counts as failed.
     private static let verifySeconds = 120.0
     static let latenessSecondsMax = 0.005
+    /// A time without any answer is a warning if it is longer than this share of the window, and than this.
+    private static let stallShareMax: Double = 0.1
+    private static let stallSecondsMin: Double = 0.2
     /// Time limit of the linearizability check.
     private static let judgeSeconds = 30.0
 
@@ -47,20 +53,21 @@ package final class Suite {
         self.partial = partial
         self.plan = plan
         self.target = target
+        scenarios = plan.scenarios(on: target)
         costs = CostMeter { target.counters(processes: plan.serverProcesses) }
         noise = NoiseLog(processes: plan.serverProcesses)
         self.report = report
         self.started = started
         startedAt = MonotonicClock.now()
         codec = KeyValueCodec(
-            seed: Suite.keySeed(plan.seed, started: started, process: getpid()), valueBytes: plan.valueBytes)
+            seed: Suite.keySeed(plan.seed, started: started, process: getpid()), sizes: plan.valueSizes)
         let machine = report.environment
-        let place = target.cluster == nil ? "running cluster" : "embedded \(plan.nodes) nodes"
+        let place = target.cluster == nil ? "running cluster" : "embedded \(NumberText.counted(plan.nodes, "node"))"
         progress = Progress(
             header: "\(ProgramName.loadGen) · \(plan.kind.rawValue) · \(place) · \(machine.build) "
                 + "\(machine.shortCommit)"
                 + "\(machine.dirty ? "-dirty" : "") · seed \(plan.seed)",
-            scenarios: Suite.steps(plan, target), style: plan.progress,
+            scenarios: scenarios.reduce(0) { $0 + $1.steps }, style: plan.progress,
             expectedSeconds: plan.expectedSeconds(isEmbedded: target.cluster != nil))
     }
 
@@ -69,22 +76,6 @@ package final class Suite {
     static func keySeed(_ seed: UInt64, started: WallTime, process: pid_t) -> UInt64 {
         let run = SeededRandom.mix(SeededRandom.mix(seed) ^ UInt64(bitPattern: started.milliseconds))
         return SeededRandom.mix(run ^ UInt64(truncatingIfNeeded: process))
-    }
-
-    private static func steps(_ plan: SuitePlan, _ target: Target) -> Int {
-        // Skip list, ingest, writes and reads; then the verification.
-        var steps = (plan.runsScenarios ? 4 : 0) + 1
-        if plan.kind == .main, target.respEndpoints.count > 1 { steps += 1 }
-        if plan.kind == .chaos { return 3 }
-        if plan.kind == .kubernetes { return target.cluster == nil ? 3 : 4 }
-        if plan.rates?.workload == .keyMix { return 4 }
-        if plan.kind == .groups || plan.rates != nil { return 3 }
-        if let workload = plan.workload?.workload { return workload.reads || workload.mix != nil ? 4 : 3 }
-        if plan.kind == .partitions || plan.kind == .soak { return 2 }
-        if plan.kind == .broker { return 3 + Suite.brokerSteps }
-        if plan.runsScenarios { steps += plan.isHeadlineOnly ? -1 : Suite.brokerSteps }
-        if target.cluster != nil { steps += plan.nodes > 2 && plan.injectsFaults ? 2 : 1 }
-        return steps
     }
 
     /// Runs everything. Never throws: failures end up in the report.
@@ -104,7 +95,7 @@ package final class Suite {
         removeFootprint()
         let series = course(progress.stop())
         report.series = series
-        if plan.runsScenarios || plan.kind == .run,
+        if plan.expectsSteadyLoad,
             let check = series.steadyRate(of: report.scenarios, after: plan.warmupSeconds)
         {
             report.checks.append(check)
@@ -119,6 +110,11 @@ package final class Suite {
     }
 
     private func removeFootprint() {
+        do throws(LoadGenError) {
+            try foreignData?.remove(from: target, codec: codec)
+        } catch {
+            progress.say("remove the keys that begin, or the topics that end, with \(codec.tagText) by hand: \(error)")
+        }
         guard let footprint else { return }
         progress.say("removing the topics and keys of this run (\(footprint.tag))")
         do throws(LoadGenError) {
@@ -148,49 +144,24 @@ package final class Suite {
             }
             footprint = try Footprint(in: cluster, tag: codec.tagText) { progress.say($0) }
         }
-        if let cluster = target.cluster {
-            try start(cluster)
-            if plan.kind == .partitions { return try manyPartitions(cluster) }
-            if plan.kind == .soak { return try soak(cluster) }
+        if target.foreign != nil, plan.workload != nil {
+            progress.say(
+                "this run writes keys that begin with \(codec.tagText) or topics that end with it, and removes them")
         }
-        if let workload = plan.kubernetes { return try measure(workload) }
-        if plan.runsScenarios {
-            if !plan.isHeadlineOnly { try skipList() }
-            try measureBroker()
-            try writeKeys()
-            try readKeys()
+        for scenario in scenarios {
+            // Load alone must cause no election; faults and restarts do.
+            if [.failover, .verify].contains(scenario) { closeWatch() }
+            try run(scenario)
         }
-        if plan.kind == .groups { try consumerGroups() }
-        if plan.kind == .broker { try measureBroker() }
-        if let rates = plan.rates { try measureRates(rates) }
-        if let workload = plan.workload { try measure(workload) }
-        closeWatch()
-        if plan.kind == .chaos, let cluster = target.cluster {
-            try chaos(cluster)
-        } else if plan.kind == .failover, let cluster = target.running {
-            try failover(cluster)
-        } else if let cluster = target.cluster {
-            if !plan.runsScenarios, !plan.isAboutFaults {
-                // These kinds of run inject no faults.
-            } else if !plan.injectsFaults {
-                progress.say("failover was left out, as asked")
-            } else if plan.nodes > 2 {
-                try failover(cluster)
-            } else {
-                progress.say("failover needs three nodes or more: skipped")
-            }
-        }
-        // With several generators, each has already verified its own writes.
-        if plan.workload?.generators ?? 1 == 1 { try verify() }
     }
 
-    private func start(_ cluster: EmbeddedCluster) throws(LoadGenError) {
+    func start(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         progress.begin("start", "\(plan.nodes) server processes", seconds: 2, live: nil)
         try cluster.startAll()
         if let security = cluster.security { ClusterAccess.current = try security.admitClients(to: cluster) }
         let leader = try cluster.waitForLeader()
         watchNodes()
-        if plan.runsScenarios || plan.kind == .run { elections = ElectionWatch(cluster.nodes.map(\.probe)) }
+        if plan.expectsSteadyLoad { elections = ElectionWatch(cluster.nodes.map(\.probe)) }
         let facts = ServerFacts.ask(cluster.nodes[leader].probe)
         report.identity.backend = facts.backend
         report.identity.allocator = facts.allocator
@@ -217,17 +188,23 @@ package final class Suite {
         progress.watch(target.cluster?.nodes.compactMap { node in node.process.map { (node.name, $0.pid) } } ?? [])
     }
 
-    private func skipList() throws(LoadGenError) {
+    func skipList() throws(LoadGenError) {
         let live = LiveCounters()
-        let seconds = RunEnvironment.isDebugBuild ? 0.1 : 1
+        let isAlone = plan.workload?.workload == .skiplist
+        let seconds = isAlone ? plan.writeSeconds : RunEnvironment.isDebugBuild ? 0.1 : 1
         progress.begin(
-            "skiplist", "at random and in key order, in process",
-            seconds: SkipListScenario.expectedSeconds(seconds, isHeadlineOnly: false), live: live)
+            "skiplist", isAlone ? "at random, in process" : "at random and in key order, in process",
+            seconds: SkipListScenario.expectedSeconds(seconds, isHeadlineOnly: isAlone), live: live)
+        if isAlone {
+            let setting = report.serverSettings?.first { $0.name == "allocator" }
+            report.identity.allocator = setting?.value ?? AllocatorKind.arena.rawValue
+            report.nameRun(started: started)
+        }
         // The servers have said which allocator they use, unless they run elsewhere and can't be asked.
         let allocator = AllocatorKind(rawValue: report.identity.allocator) ?? .arena
         // Added together: the noise of the machine is judged per addition, and one list may take only milliseconds.
         report.scenarios += try SkipListScenario.run(
-            allocator: allocator.rawValue, seconds: seconds, isHeadlineOnly: false, seed: plan.seed, live: live)
+            allocator: allocator.rawValue, seconds: seconds, isHeadlineOnly: isAlone, seed: plan.seed, live: live)
     }
 
     func ingestRecords() throws(LoadGenError) {
@@ -237,39 +214,33 @@ package final class Suite {
             partitions: UInt32(self.plan.partitions),
             warmupSeconds: self.plan.warmupSeconds, windowSeconds: self.plan.ingestSeconds, seed: codec.seed,
             timestamp: started.milliseconds)
+        var load = try TopicLoad(plan)
         progress.begin(
             "ingest", "100 B records, batches of 1000, acks=quorum",
             seconds: plan.warmupSeconds + plan.windowSeconds,
             live: live)
         costs.begin(live)
-        let outcome = try Blocking.run { try await IngestScenario.run(plan, live: live) }
-        ingest = (plan, outcome.ledgers)
-        add(outcome.result, outcome.firstError)
+        let result = try load.run(live: live)
+        ingest = (plan, load.ledgers)
+        add(load.row(result.all, scenario: "ingest"), result)
     }
 
-    private func keyValuePlan(
-        _ endpoints: [SocketAddress], _ name: String, _ seconds: Double
-    ) -> KeyValuePlan {
-        var keys: KeyValuePlan = KeyValuePlan(
-            endpoints: endpoints, target: name, clients: plan.clients,
-            threads: max(1, report.environment.vcpus / 2), warmupSeconds: plan.warmupSeconds, windowSeconds: seconds,
-            seed: codec.seed)
-        if endpoints.isEmpty {
-            keys.grpc = target.grpcEndpoints
-            keys.target = "the leader, by the Swift client"
-        }
-        return keys
+    private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
+        KeyValuePlan(
+            route: route, target: route.language == .swiftClient ? "the leader, by the Swift client" : name,
+            clients: plan.clients, threads: max(1, report.environment.vcpus / 2), warmupSeconds: plan.warmupSeconds,
+            windowSeconds: seconds, seed: codec.seed)
     }
 
     /// The leader of the key-value group, or every endpoint when nobody can tell.
-    func leaderPlan(_ seconds: Double) throws(LoadGenError) -> KeyValuePlan {
-        guard let leader = try target.keyLeader() else {
-            return keyValuePlan(target.respEndpoints, "all nodes", seconds)
+    func leaderPlan(_ seconds: Double, by wire: WireProtocol? = nil) throws(LoadGenError) -> KeyValuePlan {
+        guard let leader = try target.leaderRoute(wire) else {
+            return keyValuePlan(try target.keyRoute(wire), "all nodes", seconds)
         }
-        return keyValuePlan([leader], "the leader", seconds)
+        return keyValuePlan(leader, "the leader", seconds)
     }
 
-    private func writeKeys() throws(LoadGenError) {
+    func writeKeys() throws(LoadGenError) {
         try footprint?.cover { $0.written = KeyValueScenario.keys }
         let live = LiveCounters()
         progress.begin(
@@ -279,7 +250,7 @@ package final class Suite {
         costs.begin(live)
         let written = try KeyValueScenario.write(try leaderPlan(plan.writeSeconds), codec: codec, live: live)
         ledgers += written.ledgers
-        add(written.result, written.firstError)
+        add(written.result, written.loop)
         if let check = report.scenarios.last?.cost?.syncCheck(durability: report.identity.durability) {
             report.checks.append(check)
         }
@@ -291,15 +262,14 @@ package final class Suite {
                     + "\(NumberText.milliseconds(floor.minimumSeconds)) ms: below it nothing was made durable"))
     }
 
-    private func readKeys() throws(LoadGenError) {
-        try readKeys("kv_read", try leaderPlan(plan.readSeconds))
-        guard plan.kind == .main, let leader = try target.keyLeader() else { return }
-        let followers = target.respEndpoints.filter { $0 != leader }
+    func readFromFollowers() throws(LoadGenError) {
+        guard let leader = try target.leaderRoute(nil) else { return }
+        let followers = target.respEndpoints.filter { !leader.endpoints.contains($0) }
         guard !followers.isEmpty else { return }
-        try readKeys("kv_read_follower", keyValuePlan(followers, "the followers", plan.readSeconds))
+        try readKeys("kv_read_follower", keyValuePlan(Route(.resp, followers), "the followers", plan.readSeconds))
     }
 
-    private func readKeys(_ scenario: String, _ reads: KeyValuePlan) throws(LoadGenError) {
+    func readKeys(_ scenario: String, _ reads: KeyValuePlan) throws(LoadGenError) {
         let live = LiveCounters()
         progress.begin(
             scenario, "\(NumberText.counted(plan.clients, "client")), linearizable",
@@ -307,7 +277,7 @@ package final class Suite {
             live: live)
         costs.begin(live)
         let read = try KeyValueScenario.read(reads, scenario: scenario, codec: codec, ledgers: ledgers, live: live)
-        add(read.result, read.firstError)
+        add(read.result, read.loop)
         checkValues(scenario, read.findings)
     }
 
@@ -361,7 +331,7 @@ package final class Suite {
         watchNodes()
     }
 
-    private func verify() throws(LoadGenError) {
+    func verify() throws(LoadGenError) {
         let live = LiveCounters()
         progress.begin("verify", "reading back the tracked writes", seconds: 5, live: live)
         if let unverifiedRowsNote { progress.say("verify: \(unverifiedRowsNote)") }
@@ -370,7 +340,7 @@ package final class Suite {
         let begun = MonotonicClock.now()
         let keys = ledgers.filter { !$0.touched.isEmpty }
         if !keys.isEmpty {
-            let reads = keyValuePlan(target.respEndpoints, "all nodes", 0)
+            let reads = keyValuePlan(try target.keyRoute(), "all nodes", 0)
             let findings = try KeyValueScenario.verify(
                 reads, codec: codec, ledgers: keys, seconds: Suite.verifySeconds, live: live)
             for finding in findings {
@@ -382,10 +352,7 @@ package final class Suite {
             }
         }
         if let ingest {
-            let before = result
-            result = try Blocking.run {
-                try await IngestVerification.run(ingest.plan, ledgers: ingest.ledgers, live: live, into: before)
-            }
+            try IngestVerification.run(ingest.plan, ledgers: ingest.ledgers, live: live, into: &result)
         }
         if let recordLog {
             let endpoints = target.grpcEndpoints
@@ -416,13 +383,44 @@ package final class Suite {
                 detail: "\(result.recordsDuplicated) records appear twice"))
     }
 
+    /// Adds a finished row with its cost, and checks whether its outcomes allow a valid run.
+    package func add(_ result: ScenarioResult, firstError: String?) {
+        var result = result
+        result.generatorSecondsPerOperation = costs.generatorSecondsPerOperation
+        result.cost = costs.lap()
+        report.scenarios.append(result)
+        checkOutcomes(result, firstError)
+    }
+
+    /// The same for the row of a loop, with the checks of its connections and its longest stall.
+    func add(_ result: ScenarioResult, _ loop: LoopResult?) {
+        add(result, firstError: loop?.firstError)
+        guard let loop else { return }
+        checkConnections(result.scenario, loop)
+        // At a low rate, long gaps between arrivals are no stall.
+        let (stall, tally) = (loop.all.stallSeconds, loop.all)
+        guard stall > max(Self.stallShareMax * tally.windowSeconds, Self.stallSecondsMin),
+            stall < 2 * Double(tally.latencies.maximum) / 1e9
+        else { return }
+        let detail = "\(result.scenario) got no answer for \(NumberText.milliseconds(stall)) ms"
+        report.checks.append(Check("\(result.scenario)_stall", passed: false, detail: detail, voidsRun: false))
+    }
+
+    func checkConnections(_ scenario: String, _ loop: LoopResult) {
+        guard loop.unconnected > 0 else { return }
+        let detail =
+            "\(NumberText.counted(loop.unconnected, "connection")) never opened"
+            + (loop.firstError.map { ": \($0)" } ?? "")
+        report.checks.append(Check("\(scenario)_connections", passed: false, detail: detail))
+    }
+
     /// Without a fault every operation has to succeed.
     func checkOutcomes(_ result: ScenarioResult, _ firstError: String?) {
         let failed = result.counts.error + result.counts.unknown
         report.checks.append(
             Check(
                 "\(result.scenario)_outcomes", passed: failed == 0 && result.counts.ok > 0,
-                detail: "\(result.counts.ok) ok, \(result.counts.error) refused, \(result.counts.unknown) unknown"
+                detail: "\(result.counts.ok) ok, \(result.counts.error) not done, \(result.counts.unknown) unknown"
                     + (firstError.map { "; first: \($0)" } ?? "")))
     }
 }

@@ -12,7 +12,10 @@ package struct SuitePlan: Hashable, Sendable {
     package var kind: Kind
     package var nodes = 3
     package var clients = clientsUsual
+    /// The size of the largest value.
     package var valueBytes = 256
+    /// Set if the sizes of values are a range.
+    var valueBytesLeast: Int?
     package var trials = trialsQuick
     /// Partitions of the ingest topic.
     package var partitions = 6
@@ -36,12 +39,12 @@ package struct SuitePlan: Hashable, Sendable {
     /// The fault of each trial of a failover. It hits the leader, except in a rolling restart.
     package var fault = LeaderFault.kill
     /// Connections to each node during a failover. Each carries one write at a time.
-    var failoverConnections = OpenLoopPlan.connectionsPerEndpointDefault
+    var failoverConnections = OfferedWrites.connectionsUsual
     /// The network between the nodes.
     package var network = NetworkKind.loopback
     /// Set for `search` and `sweep`.
     package var rates: RatePlan?
-    /// Set for `run`.
+    /// Set for `run`, `search` and `sweep`.
     package var workload: WorkloadPlan?
     /// Set for `kubernetes`.
     var kubernetes: KubernetesPlan?
@@ -100,6 +103,7 @@ package struct SuitePlan: Hashable, Sendable {
         // What was ingested is read back.
         let topics: Double = 1.5 * (warmupSeconds + ingestSeconds) + rows
         let faults: Double = Double(trials) * (settleSeconds + 1.2)
+        let preparation = workload.map { $0.mix.reads ? Double($0.keys) / 20_000 : 2 } ?? 0
         switch kind {
         case .main, .quick:
             let reads: Double = (kind == .main ? 2 : 1) * (warmupSeconds + readSeconds)
@@ -108,15 +112,24 @@ package struct SuitePlan: Hashable, Sendable {
         case .broker: return frame + topics
         case .failover: return frame + faults
         case .chaos, .soak: return frame + 1.1 * chaosSeconds
-        case .run: return frame + writes + (workload.map { $0.workload.mix == nil ? 2 : Double($0.keys) / 20_000 } ?? 0)
+        case .run: return frame + writes + preparation
         case .kubernetes: return frame + writes + Double(kubernetes?.keys ?? 0) / 5000
         case .search, .sweep:
-            return rates.map { frame + $0.expectedSeconds }
+            return rates.map { frame + preparation + $0.expectedTrials * writes }
         case .groups, .partitions: return nil
         }
     }
 
-    package var runsScenarios: Bool { kind == .main || kind == .quick }
+    /// The most connections that the run's loops have at a time.
+    package var connectionsMax: Int {
+        let hasFailover = kind == .failover || ([.main, .quick].contains(kind) && injectsFaults)
+        let keys = workload.map { $0.workload.mix == nil ? 0 : clients } ?? clients
+        return max(keys, hasFailover ? nodes * failoverConnections : 0)
+    }
+
+    var valueSizes: ClosedRange<Int> { (valueBytesLeast ?? valueBytes)...valueBytes }
+    /// Whether the run checks that its rates are steady, and that no election happens without a fault.
+    var expectsSteadyLoad: Bool { [.main, .quick, .run].contains(kind) }
     /// Whether the run loads the cluster only to test faults.
     var isAboutFaults: Bool { kind == .failover || kind == .chaos }
 }

@@ -1,6 +1,7 @@
 // Where the load goes: the embedded cluster, or one that is already there.
 package import LabCluster
 package import LoadCore
+import StrataClient
 
 /// A cluster under load.
 package enum Target {
@@ -8,8 +9,8 @@ package enum Target {
     case running(RunningCluster)
     /// The self-test's server, which supports only SET and GET.
     case scripted(SocketAddress)
-    /// Servers of which only etcd's API is known.
-    case etcd([SocketAddress])
+    /// Servers of which only one protocol is known.
+    case foreign(ForeignSystem, [SocketAddress])
 
     /// The embedded cluster, whose nodes LoadGen starts and stops; nil for other targets.
     package var cluster: EmbeddedCluster? {
@@ -25,13 +26,13 @@ package enum Target {
         switch self {
         case .embedded(let cluster): cluster.grpcEndpoints.map(\.description)
         case .running(let cluster): cluster.grpcEndpoints
-        case .scripted, .etcd: []
+        case .scripted, .foreign: []
         }
     }
 
     /// Where etcd's API is served; empty for targets that `LoadGen kubernetes` never has.
     package var etcdEndpoints: [SocketAddress] {
-        if case .etcd(let endpoints) = self { endpoints } else { cluster?.grpcEndpoints ?? [] }
+        if case .foreign(.etcd, let endpoints) = self { endpoints } else { cluster?.grpcEndpoints ?? [] }
     }
 
     package var respEndpoints: [SocketAddress] {
@@ -39,17 +40,86 @@ package enum Target {
         case .embedded(let cluster): cluster.respEndpoints
         case .running(let cluster): cluster.respEndpoints
         case .scripted(let address): [address]
-        case .etcd: []
+        case .foreign(let system, let endpoints): system == .redis ? endpoints : []
         }
     }
 
-    /// The RESP listener of the node that leads the keys, which the others forward to; nil when nobody can tell.
-    func keyLeader() throws(LoadGenError) -> SocketAddress? {
+    package var foreign: ForeignSystem? {
+        if case .foreign(let system, _) = self { system } else { nil }
+    }
+
+    package var foreignEndpoints: [SocketAddress] {
+        if case .foreign(_, let endpoints) = self { endpoints } else { [] }
+    }
+
+    /// Strata serves gRPC and Kafka's protocol on one port.
+    var topicEndpoints: [String] { foreign == .kafka ? foreignEndpoints.map(\.description) : grpcEndpoints }
+
+    /// Refuses a plan that this target can't run.
+    package func check(_ plan: SuitePlan) throws(LoadGenError) {
+        guard let foreign, plan.kubernetes == nil else { return }
+        guard let workload = plan.workload, workload.generators == 1, workload.meeting == nil else {
+            throw .usage("another system takes only run, search and sweep, from one generator")
+        }
+        let protocols: [WireProtocol] = foreign == .redis ? [.resp] : foreign == .etcd ? [.etcd, .http] : [.kafka]
+        guard workload.workload.isAboutTopics == (foreign == .kafka) else {
+            throw .usage("\(foreign.rawValue):// takes workloads on \(foreign == .kafka ? "topics" : "keys") only")
+        }
+        guard protocols.contains(workload.wireProtocol ?? protocols[0]),
+            workload.expirySeconds == 0 || foreign == .redis
+        else {
+            let names = protocols.map(\.rawValue).joined(separator: " or ")
+            throw .usage("\(foreign.rawValue):// speaks --protocol \(names), and this workload needs another")
+        }
+    }
+
+    /// Where keys go, to all nodes.
+    /// - Parameter wire: nil for RESP; for the Swift client in a cluster without it; for another system's own.
+    func keyRoute(_ wire: WireProtocol? = nil) throws(LoadGenError) -> Route {
         switch self {
-        case .embedded(let cluster): cluster.nodes[try cluster.waitForLeader()].resp
-        case .running(let cluster): try cluster.keyLeader()
-        case .scripted(let address): address
-        case .etcd: nil
+        case .embedded(let cluster): return Self.route(wire, cluster.nodes.map { ($0.resp, $0.http, $0.grpc) })
+        case .running(let cluster):
+            if wire ?? .resp == .resp, !respEndpoints.isEmpty { return Route(.resp, respEndpoints) }
+            guard let wire else { return Route(.swiftClient, try grpcEndpoints.map(SocketAddress.init(parsing:))) }
+            let route = Self.route(wire, cluster.members.map(Self.addresses))
+            guard !route.endpoints.isEmpty else {
+                throw .cluster(
+                    "no member tells an address for --protocol \(wire.rawValue); start them with --\(wire.rawValue)")
+            }
+            return route
+        case .foreign(.etcd, let endpoints): return Route(wire == .http ? .etcdHTTP : .etcd, endpoints)
+        case .scripted, .foreign: return Route(.resp, respEndpoints)
+        }
+    }
+
+    /// The same to the node that leads the keys, which the others forward to; nil when nobody can tell.
+    func leaderRoute(_ wire: WireProtocol?) throws(LoadGenError) -> Route? {
+        switch self {
+        case .embedded(let cluster):
+            let node = cluster.nodes[try cluster.waitForLeader()]
+            return Self.route(wire, [(node.resp, node.http, node.grpc)])
+        case .running(let cluster):
+            if wire ?? .resp == .resp { return try cluster.keyLeader().map { Route(.resp, [$0]) } }
+            let route = try cluster.leadingMember().map { Self.route(wire, [Self.addresses(of: $0)]) }
+            return route?.endpoints.isEmpty == false ? route : nil
+        case .scripted(let address): return Route(.resp, [address])
+        case .foreign: return nil
+        }
+    }
+
+    private typealias Addresses = (resp: SocketAddress?, http: SocketAddress?, grpc: SocketAddress?)
+
+    private static func addresses(of member: RunningCluster.Member) -> Addresses {
+        let http = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
+        return (member.resp, http, try? SocketAddress(parsing: member.grpc))
+    }
+
+    private static func route(_ wire: WireProtocol?, _ nodes: [Addresses]) -> Route {
+        switch wire {
+        case .http: Route(.http, nodes.compactMap(\.http))
+        case .grpc: Route(.grpc, nodes.compactMap(\.grpc))
+        case .etcd: Route(.etcd, nodes.compactMap(\.grpc))
+        case .resp, .kafka, nil: Route(.resp, nodes.compactMap(\.resp))
         }
     }
 }

@@ -39,6 +39,16 @@ enum KeyDistribution: Hashable, Sendable {
         }
     }
 
+    /// As `--distribution` takes it.
+    var argument: String {
+        switch self {
+        case .uniform: "uniform"
+        case .zipf(let skew): "zipf:\(skew)"
+        case .latest(let skew): "latest:\(skew)"
+        case .hotspot(let keys, let operations): "hotspot:\(Float(keys * 100))/\(Float(operations * 100))"
+        }
+    }
+
     /// For the title of a result.
     var text: String {
         switch self {

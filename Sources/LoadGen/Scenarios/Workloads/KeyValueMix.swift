@@ -1,10 +1,15 @@
-// Clients that read, overwrite and add keys in given shares, as the core workloads of YCSB do (Cooper et al., SoCC
-// 2010). Several clients may write one key at once. Every value that is read is checked, also against what had been
-// acknowledged when the read began.
+// Clients that read, scan, overwrite and add keys in given shares, as the core workloads of YCSB do (Cooper et al.,
+// SoCC 2010). Several clients may write one key at once. Every value that is read is checked, also against what had
+// been acknowledged when the read began.
 import Base
 import LabKit
 import LoadCore
 import UserInput
+
+/// What an operation of a mix does.
+enum OperationKind: Int, CaseIterable, Sendable {
+    case read, update, insert, modify, scan
+}
 
 /// How many of a hundred operations are of each kind.
 package struct KeyValueMix: Hashable, Sendable {
@@ -15,15 +20,18 @@ package struct KeyValueMix: Hashable, Sendable {
     package var insert = 0
     /// Reads a key and then writes it: one operation.
     var modify = 0
+    /// Reads keys in order.
+    var scan = 0
 
     /// The syntax of `--mix`.
-    static let form = "read=80,update=10,insert=5,modify=5, which make 100"
+    static let form = "read=80,update=10,insert=5,modify=5,scan=0, which make 100"
 
-    init(read: Int = 0, update: Int = 0, insert: Int = 0, modify: Int = 0) {
+    init(read: Int = 0, update: Int = 0, insert: Int = 0, modify: Int = 0, scan: Int = 0) {
         self.read = read
         self.update = update
         self.insert = insert
         self.modify = modify
+        self.scan = scan
     }
 
     /// Nil for anything but ``form``.
@@ -40,21 +48,36 @@ package struct KeyValueMix: Hashable, Sendable {
             case "update": update = share
             case "insert": insert = share
             case "modify": modify = share
+            case "scan": scan = share
             default: return nil
             }
         }
-        guard read + update + insert + modify == 100 else { return nil }
+        guard read + update + insert + modify + scan == 100 else { return nil }
     }
+
+    /// The share of each kind, in the order of `OperationKind`.
+    var shares: [(kind: OperationKind, percent: Int)] {
+        Array(zip(OperationKind.allCases, [read, update, insert, modify, scan]))
+    }
+
+    /// The kinds that get rows of their own: none unless there are several.
+    var separateKinds: [(kind: OperationKind, percent: Int)] {
+        let used = shares.filter { $0.percent > 0 }
+        return used.count > 1 ? used : []
+    }
+
+    /// Whether keys must be written first.
+    var reads: Bool { read + modify + scan > 0 }
 
     /// For the title of a result.
     package var text: String {
-        [("read", read), ("update", update), ("insert", insert), ("read and update", modify)]
+        [("read", read), ("update", update), ("insert", insert), ("read and update", modify), ("scan", scan)]
             .filter { $0.1 > 0 }.map { "\($0.1) % \($0.0)" }.joined(separator: ", ")
     }
 }
 
-/// The clients of one thread and its keys. First they write each initial key once, then they mix.
-struct MixedClients: ClosedLoopWorkload {
+/// The clients of one thread and its keys. If the mix reads, they first write each initial key once.
+struct MixedClients: LoopWorkload, Sendable {
     private struct Operation {
         var key: UInt32 = 0
         /// The version being written; 0 for a read or an idle client.
@@ -63,30 +86,37 @@ struct MixedClients: ClosedLoopWorkload {
         var oldest: UInt32 = 0
         /// The key's acknowledged version when the read began.
         var promised: UInt32 = 0
-        var isUnderWay = false
+        /// The keys that a scan asks for; 0 for other operations.
+        var limit: Int32 = 0
         /// A write follows the read.
-        var modifies = false
+        var modifies: Bool = false
+        var due: UInt64 = 0
     }
 
     let codec: KeyValueCodec
+    /// Each write lets its key expire after so many seconds; 0 for never.
+    var expirySeconds: Int = 0
+    /// A scan asks for 1 to this many keys.
+    var scanLength: Int = 1
     private(set) var ledger: KeyValueLedger
     private(set) var findings = ReadFindings()
     /// New keys were wanted and there were none left.
     private(set) var ranOut = false
+    private(set) var kinds: Int = 0
     private var random: SeededRandom
     private var operations: [Operation]
-    private let clients: Range<Int>
-    /// The end of the preloaded keys. Later keys are for inserts.
+    /// The end of the initial keys. Later keys are for inserts.
     private let loadedEnd: UInt32
     private var nextKey: UInt32
-    private var mix: (shares: KeyValueMix, chooser: KeyChooser)?
+    private var mix: KeyValueMix = KeyValueMix()
+    /// Nil until the mix starts.
+    private var chooser: KeyChooser?
 
     /// - Parameters:
-    ///   - keys: the keys to preload.
+    ///   - keys: the initial keys.
     ///   - room: the number of keys after `keys` that are reserved for inserts.
     init(codec: KeyValueCodec, keys: Range<UInt32>, room: UInt32, clients: Range<Int>, seed: UInt64) {
         self.codec = codec
-        self.clients = clients
         ledger = KeyValueLedger(keys: keys.lowerBound..<keys.upperBound + room)
         loadedEnd = keys.upperBound
         nextKey = keys.lowerBound
@@ -94,81 +124,109 @@ struct MixedClients: ClosedLoopWorkload {
         operations = Array(repeating: Operation(), count: clients.count)
     }
 
-    /// Starts the mix. Call it after the preload.
+    /// Starts the mix. If it reads, call this after the initial keys are written.
     mutating func start(_ mix: KeyValueMix, _ distribution: KeyDistribution) throws(LoadGenError) {
-        guard !ledger.written.isEmpty else { throw .cluster("no write was acknowledged, so there is nothing to load") }
-        self.mix = (mix, KeyChooser(distribution, count: ledger.written.count))
+        (self.mix, nextKey) = (mix, loadedEnd)
+        guard present > 0 else { throw .cluster("no write was acknowledged, so there is nothing to load") }
+        chooser = KeyChooser(distribution, count: present)
+        kinds = mix.separateKinds.isEmpty ? 0 : OperationKind.allCases.count
     }
 
-    var requestBytesMax: Int { KeyValueCodec.keyBytes + codec.valueBytes + RESPRequest.overheadBytes }
-    var payloadBytes: Int { KeyValueCodec.keyBytes + codec.valueBytes }
-    var mustStop: Bool { ledger.isFull }
-    var isExhausted: Bool { mix == nil && nextKey == loadedEnd }
+    var scratchBytes: Int { codec.scratchBytes }
+    var failure: LoadGenError? { ledger.failure }
+    var isExhausted: Bool { chooser == nil && nextKey == loadedEnd }
 
-    mutating func begin(_ client: Int) {
-        let slot = client - clients.lowerBound
-        guard let mix else { return write(slot, newKey()) }
-        let kind = random.below(100)
-        if kind >= 100 - mix.shares.insert {
-            guard nextKey == ledger.keys.upperBound else { return write(slot, newKey()) }
-            ranOut = true
+    /// The number of keys to choose from. Reads choose only among those that were acknowledged.
+    private var present: Int { mix.reads ? ledger.written.count : Int(nextKey - ledger.keys.lowerBound) }
+
+    mutating func begin(_ client: Int, due: UInt64) -> Int {
+        let draw = random.below(100)
+        let inserts = chooser == nil || draw >= 100 - mix.insert
+        if inserts, nextKey < ledger.keys.upperBound {
+            write(client, nextKey, due: due)
+            nextKey += 1
+            return OperationKind.insert.rawValue
         }
-        let key = ledger.written[mix.chooser.next(&random, present: ledger.written.count)]
-        let reads = mix.shares.read + mix.shares.modify
-        guard kind < reads else { return write(slot, key) }
-        operations[slot] = Operation(
-            key: key, promised: ledger.acknowledgedVersion(key), isUnderWay: true, modifies: kind >= mix.shares.read)
-    }
-
-    private mutating func newKey() -> UInt32 {
-        defer { nextKey += 1 }
-        return nextKey
+        ranOut = ranOut || inserts
+        let present = present
+        let index = chooser?.next(&random, present: present) ?? 0
+        let key = mix.reads ? ledger.written[index] : ledger.keys.lowerBound + UInt32(index)
+        guard draw < mix.read + mix.modify + mix.scan else {
+            write(client, key, due: due)
+            return OperationKind.update.rawValue
+        }
+        let kind: OperationKind = draw < mix.read ? .read : draw < mix.read + mix.modify ? .modify : .scan
+        operations[client] = Operation(
+            key: key, promised: ledger.acknowledgedVersion(key),
+            limit: kind == .scan ? Int32(1 + random.below(scanLength)) : 0, modifies: kind == .modify, due: due)
+        return kind.rawValue
     }
 
     /// - Complexity: O(clients of the thread), to find concurrent writes of the key.
-    private mutating func write(_ slot: Int, _ key: UInt32) {
+    private mutating func write(_ client: Int, _ key: UInt32, due: UInt64) {
         let version = ledger.issue(key)
         var oldest = version
         for operation in operations where operation.key == key && operation.version > 0 {
             oldest = min(oldest, operation.version)
         }
-        operations[slot] = Operation(key: key, version: version, oldest: oldest, isUnderWay: true)
+        operations[client] = Operation(key: key, version: version, oldest: oldest, due: due)
     }
 
-    func compose(_ client: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        let operation = operations[client - clients.lowerBound]
-        guard operation.version > 0 else {
-            return RESPRequest.get(into: buffer, keyCount: KeyValueCodec.keyBytes) {
-                codec.writeKey(operation.key, into: $0)
+    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
+        let operation = operations[client]
+        if operation.version > 0 {
+            return codec.put(operation.key, version: operation.version, expirySeconds: expirySeconds, in: scratch)
+        }
+        guard operation.limit > 0 else { return codec.get(operation.key, in: scratch) }
+        return codec.scan(operation.key..<ledger.keys.upperBound, limit: Int(operation.limit), in: scratch)
+    }
+
+    mutating func complete(_ client: Int, _ reply: Reply) -> Completion {
+        let operation = operations[client]
+        if operation.version > 0 {
+            guard case .stored = reply else { return .mismatch }
+            ledger.acknowledge(operation.key, version: operation.version, oldest: operation.oldest)
+            if expirySeconds > 0 {
+                ledger.allowExpiry(operation.key, from: operation.due + UInt64(expirySeconds) * 1_000_000_000)
+            }
+        } else if operation.limit > 0 {
+            guard case .values(let values) = reply, values.count <= operation.limit else { return .mismatch }
+            check(values, of: operation)
+        } else {
+            guard findings.judge(operation.key, reply, ledger, codec, since: operation.promised) == .done else {
+                return .mismatch
+            }
+            if operation.modifies {
+                write(client, operation.key, due: operation.due)
+                return .continues
             }
         }
-        return RESPRequest.set(
-            into: buffer, keyCount: KeyValueCodec.keyBytes, valueCount: codec.valueBytes,
-            key: { codec.writeKey(operation.key, into: $0) },
-            value: { codec.writeValue(key: operation.key, version: operation.version, into: $0) })
+        operations[client] = Operation()
+        return .done
     }
 
-    mutating func complete(_ client: Int, _ reply: RESPReply) -> Bool {
-        let slot = client - clients.lowerBound
-        let operation = operations[slot]
-        if operation.version > 0 {
-            guard reply.kind == .status else { return false }
-            ledger.acknowledge(operation.key, version: operation.version, oldest: operation.oldest)
-            operations[slot] = Operation()
-            return true
+    /// A scan must have its first key and each initial key that it passes, and only values that were written.
+    private mutating func check(_ values: [UnsafeRawBufferPointer], of scan: Operation) {
+        var next = scan.key
+        func pass(before end: UInt32) {
+            let skipped = (next..<max(next, min(end, max(loadedEnd, scan.key + 1))))
+            guard let key = skipped.first(where: { ledger.acknowledgedVersion($0) > 0 }) else { return }
+            _ = findings.judge(key, .missing, ledger, codec, since: ledger.acknowledgedVersion(key))
         }
-        guard reply.kind == .bulk || reply.kind == .null else { return false }
-        findings.judge(operation.key, reply, ledger, codec, since: operation.promised)
-        if operation.modifies { write(slot, operation.key) } else { operations[slot] = Operation() }
-        return true
+        for value in values {
+            // A value of another key, or one out of order, is judged as the wrong bytes of the next key.
+            let key = codec.claimedKey(of: value).flatMap { $0 >= next && ledger.keys.contains($0) ? $0 : nil }
+            if let key { pass(before: key) }
+            let judged = key ?? min(next, ledger.keys.upperBound - 1)
+            _ = findings.judge(judged, .value(value), ledger, codec, since: judged == scan.key ? scan.promised : 0)
+            next = judged + 1
+        }
+        if values.count < scan.limit { pass(before: .max) }
     }
-
-    func continues(_ client: Int) -> Bool { operations[client - clients.lowerBound].isUnderWay }
 
     mutating func abandon(_ client: Int, mayBeApplied: Bool) {
-        let slot = client - clients.lowerBound
-        let operation = operations[slot]
-        operations[slot] = Operation()
+        let operation = operations[client]
+        operations[client] = Operation()
         if mayBeApplied, operation.version > 0 { ledger.markUnknown(operation.key, version: operation.version) }
     }
 }

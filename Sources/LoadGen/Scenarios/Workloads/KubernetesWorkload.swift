@@ -12,7 +12,7 @@ package struct KubernetesPlan: Hashable, Sendable {
     var watchers: Int = 100
     /// Updates due per second; nil for a closed loop.
     var rate: Double?
-    var thresholds: [Objective] = []
+    var thresholds: [WorkloadPlan.Threshold] = []
 
     package static let valueBytes: Int = 2048
     static let listsPerSecond: Double = 10
@@ -65,16 +65,17 @@ package struct KubernetesOptions: ParsableArguments {
         if let name: String = useless.first(where: \.value)?.key {
             throw .usage("kubernetes has no use for --\(name): leave it out")
         }
+        if suite.valueSizes.count > 1 { throw .usage("kubernetes takes one --value-size, not a range") }
         if options.quick { suite.shorten() }
         suite.writeSeconds = options.duration ?? (options.quick ? 1 : 5)
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
-        suite.valueBytes = options.valueSize ?? KubernetesPlan.valueBytes
+        suite.valueBytes = options.valueSize?.upperBound ?? KubernetesPlan.valueBytes
         if options.endpoints == nil { suite.serverArguments += ["--history", "on"] }
         var plan: KubernetesPlan = KubernetesPlan(isQuick: options.quick)
         plan.keys = keys ?? plan.keys
         plan.watchers = watchers ?? plan.watchers
         if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
-        for text in threshold { plan.thresholds.append(try RateOptions.objective(text)) }
+        for text in threshold { plan.thresholds.append(.init(objective: try RateOptions.objective(text))) }
         try LabOptions.check("keys", plan.keys, KubernetesPlan.keysRange)
         try LabOptions.check("clients", suite.clients, 1...plan.keys)
         try LabOptions.check("watchers", plan.watchers, KubernetesPlan.watchersRange)

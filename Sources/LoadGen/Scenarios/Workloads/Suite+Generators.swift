@@ -67,9 +67,7 @@ extension Suite {
             throw .failed(error.description)
         }
         report.checks.removeAll { Self.ownChecks.contains($0.check) }
-        if !workload.thresholds.isEmpty, let result = report.scenarios.last {
-            checkThresholds(workload.thresholds, of: RatePoint(result))
-        }
+        checkThresholds(workload.thresholds, of: report.scenarios)
     }
 
     /// What a generator measured.

@@ -36,28 +36,21 @@ extension Suite {
             workload.phase(warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: plan.seed),
             live: live)
         let rows: [ScenarioResult] = Self.rows(of: outcome, load.shape, rate: workload.rate)
-        add(rows[0], outcome.firstError)
+        add(rows[0], firstError: outcome.firstError)
         report.scenarios += rows.dropFirst()
         for row in rows.dropFirst() where row.counts.error > 0 { checkOutcomes(row, outcome.firstError) }
-        if !workload.thresholds.isEmpty { checkThresholds(workload.thresholds, of: RatePoint(rows[0])) }
+        checkThresholds(workload.thresholds, of: rows)
     }
 
     /// The rows of updates, lists and, if there are watchers, events.
     static func rows(of outcome: EtcdOutcome, _ shape: EtcdShape, rate: Double?) -> [ScenarioResult] {
         func row(
-            _ operation: String, _ title: String, _ tally: EtcdOutcome.Tally, clients: Int, records: Int,
+            _ operation: String, _ title: String, _ tally: LoopTally, clients: Int, records: Int,
             offered: Double?
         ) -> ScenarioResult {
-            let achieved: Double = Double(tally.counts.ok) / outcome.windowSeconds
-            var row: ScenarioResult = ScenarioResult(
-                scenario: "kubernetes_\(operation)", operation: operation, title: title,
-                loop: offered == nil ? .closed : .open, clients: clients, windowSeconds: outcome.windowSeconds,
-                counts: tally.counts, operationsPerSecond: achieved,
-                payloadBytesPerSecond: achieved * Double(records * shape.recordBytes))
-            row.offeredPerSecond = offered
-            let latencies: LatencySummary = LatencySummary(tally.latencies)
-            if offered == nil { row.service = latencies } else { row.response = latencies }
-            return row
+            ScenarioResult(
+                tally, scenario: "kubernetes_\(operation)", operation: operation, title: title, clients: clients,
+                offered: offered, operationBytes: records * shape.recordBytes, seconds: outcome.windowSeconds)
         }
         let listed: Int = shape.keys / shape.kinds
         let rows: [ScenarioResult] = [

@@ -1,9 +1,46 @@
-// `LoadGen run`: one workload on the same loops as the suites, the search and the sweep, and its row. What was
-// acknowledged is read back afterwards, except records that were produced without acks=quorum.
+// Prepares a workload, and measures it once for `LoadGen run`. What was acknowledged is read back afterwards, except
+// records that were produced without acks=quorum.
 import Base
 import LabCluster
 import LabKit
 package import LoadCore
+
+/// A workload whose keys are written, or whose topics exist. Each trial goes on with the same ones.
+enum PreparedLoad {
+    case keys(KeyValuePlan, [MixedClients], title: String)
+    case topics(TopicLoad)
+
+    /// - Parameter rate: nil for a closed loop.
+    mutating func run(rate: Double?, seconds: Double, live: LiveCounters) throws(LoadGenError) -> LoopResult {
+        switch self {
+        case .keys(var plan, var clients, let title):
+            (plan.rate, plan.windowSeconds, plan.seed) = (rate, seconds, plan.seed &+ 1)
+            defer { self = .keys(plan, clients, title: title) }
+            return try plan.run(&clients, live: live)
+        case .topics(var load):
+            defer { self = .topics(load) }
+            return try load.run(rate: rate, seconds: seconds, live: live)
+        }
+    }
+
+    /// The row of all operations, then one for each kind of a mix.
+    func rows(_ result: LoopResult, named name: String, of workload: WorkloadPlan, rate: Double?) -> [ScenarioResult] {
+        switch self {
+        case .topics(let load): return [load.row(result.all, scenario: name, rate: rate)]
+        case .keys(var plan, let clients, let title):
+            plan.rate = rate
+            var rows = [plan.row(result.all, scenario: name, operation: "mixed", title: title, clients[0].codec)]
+            for (kind, percent) in workload.mix.separateKinds {
+                plan.rate = rate.map { $0 * Double(percent) / 100 }
+                rows.append(
+                    plan.row(
+                        result.kinds[kind.rawValue], scenario: "\(name)_\(kind)", operation: "\(kind)",
+                        title: "the \(percent) % of \(name) that \(kind)", clients[0].codec))
+            }
+            return rows
+        }
+    }
+}
 
 extension Suite {
     /// Time limit for preloading keys or reading a topic to its end.
@@ -16,26 +53,27 @@ extension Suite {
     /// Measures the workload of a plan.
     package func measure(_ workload: WorkloadPlan) throws(LoadGenError) {
         if workload.generators > 1 { return try measure(workload, by: workload.generators) }
-        if workload.workload.mix != nil { return try mixKeys(workload) }
         if workload.workload.reads { return try readTopic(workload) }
+        var load = try prepare(workload, seconds: plan.warmupSeconds + plan.writeSeconds)
         try meetOthers()
-        let ingest = batchPlan(workload)
-        guard let rate = workload.rate else { return try produce(ingest, workload) }
-        let isRead = workload.workload.needsRate
-        var offered = try RatePlan.single(isRead ? .deliver : .produce, rate, of: ingest)
-        offered.readers = workload.readers
-        let until = workload.readers > 1 ? "\(workload.readers) readers have it" : "a reader has it"
-        let title =
-            "\(ingest.title); \(ingest.partitions) partitions, Poisson arrivals; latency is from when a batch is due "
-            + "until " + (isRead ? until : "it is acknowledged")
-        let live = begin(workload, "\(NumberText.rate(rate)) records/s", loop: .open)
-        let load = BatchRateLoad(ingest, plan: offered)
-        let point = try offer(rate, load, offered, live: live)
-        if ingest.acks == .quorum { self.ingest = (ingest, load.ledgers) }
-        let result = ScenarioResult(
-            point, scenario: workload.workload.row, operation: isRead ? "produce to consume" : "produce", title: title,
-            clients: Int(ingest.partitions), operationBytes: ingest.recordBytes)
-        conclude(workload, result, load.firstError, point)
+        let note = workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
+        let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
+        let result = try load.run(rate: workload.rate, seconds: plan.writeSeconds, live: live)
+        let rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
+        add(rows[0], result)
+        report.scenarios += rows.dropFirst()
+        if let rate = workload.rate {
+            let point = RateTrial(offeredPerSecond: rate, result.all).point()
+            report.checks.append(
+                Check(
+                    "rate_reached", passed: point.misses.isEmpty,
+                    detail: point.misses.isEmpty
+                        ? "what was due was done, and no queue grew" : point.misses.joined(separator: "; "),
+                    voidsRun: false))
+            checkLateness(of: point)
+        }
+        checkThresholds(workload.thresholds, of: rows)
+        finish(load, of: workload)
     }
 
     private func begin(_ workload: WorkloadPlan, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
@@ -46,128 +84,103 @@ extension Suite {
         return live
     }
 
-    /// Adds the row and its checks to the report.
-    private func conclude(
-        _ workload: WorkloadPlan, _ result: ScenarioResult, _ firstError: String?, _ point: RatePoint? = nil
-    ) {
-        add(result, firstError)
-        if let point {
-            report.checks.append(
-                Check(
-                    "rate_reached", passed: point.misses.isEmpty,
-                    detail: point.misses.isEmpty
-                        ? "what was due was done, and no queue grew" : point.misses.joined(separator: "; "),
-                    voidsRun: false))
-            checkLateness(of: point)
+    /// - Parameter seconds: how long the load will run.
+    func prepare(_ workload: WorkloadPlan, seconds: Double) throws(LoadGenError) -> PreparedLoad {
+        guard workload.workload.mix != nil else { return .topics(try createTopics(workload)) }
+        var keys = try leaderPlan(plan.writeSeconds, by: workload.wireProtocol)
+        keys.route.connections = workload.connections
+        let clients = try writeKeys(workload, keys, seconds: seconds)
+        keys.giveUpSeconds = workload.giveUpSeconds
+        return .keys(keys, clients, title: title(of: workload, keys))
+    }
+
+    /// Adds the checks of what the clients read, and keeps what they wrote for the verification.
+    func finish(_ load: PreparedLoad, of workload: WorkloadPlan) {
+        switch load {
+        case .topics(let load):
+            // Only acks=quorum promises that records survive a restart of all nodes.
+            if load.plan.acks == .quorum { ingest = (load.plan, load.ledgers) }
+        case .keys(_, let clients, _):
+            ledgers += clients.map(\.ledger)
+            if workload.mix.insert > 0 {
+                let ranOut = clients.contains(where: \.ranOut)
+                report.checks.append(
+                    Check(
+                        "enough_new_keys", passed: !ranOut,
+                        detail: ranOut
+                            ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
+                            : "every insert wrote a new key"))
+            }
+            checkValues(workload.workload.row, clients.map(\.findings))
         }
-        if !workload.thresholds.isEmpty { checkThresholds(workload.thresholds, of: point ?? RatePoint(result)) }
+    }
+
+    /// Adds a check that the rows of a workload meet the user's thresholds, if there are any.
+    /// - Parameter rows: first that of all operations.
+    func checkThresholds(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) {
+        guard !thresholds.isEmpty else { return }
+        addThresholdCheck(
+            misses: thresholds.flatMap { threshold -> [String] in
+                let row = threshold.kind.map { kind in rows.first { $0.operation == "\(kind)" } } ?? rows.first
+                let misses = row.map { threshold.objective.misses(of: RatePoint($0)) } ?? ["nothing was measured"]
+                return misses.map { miss in threshold.kind.map { "\($0):\(miss)" } ?? miss }
+            })
+    }
+
+    func addThresholdCheck(misses: [String]) {
+        report.checks.append(
+            Check(
+                Check.threshold, passed: misses.isEmpty,
+                detail: misses.isEmpty ? "all thresholds are kept" : misses.joined(separator: "; "), voidsRun: false))
     }
 
     // MARK: topics
 
-    private func batchPlan(_ workload: WorkloadPlan) -> IngestPlan {
+    private func createTopics(_ workload: WorkloadPlan) throws(LoadGenError) -> TopicLoad {
         var ingest = IngestPlan(
-            endpoints: target.grpcEndpoints, topic: "run-\(codec.tagText)", partitions: UInt32(plan.partitions),
+            endpoints: target.topicEndpoints, topic: "run-\(codec.tagText)", partitions: UInt32(plan.partitions),
             warmupSeconds: plan.warmupSeconds, windowSeconds: plan.writeSeconds, seed: codec.seed,
             timestamp: started.milliseconds)
-        ingest.scenario = workload.workload.row
-        ingest.recordBytes = workload.recordBytes
-        ingest.recordsPerBatch = workload.recordsPerBatch
-        ingest.acks = workload.acks
+        ingest.client = target.foreign == .kafka ? .foreignKafka : workload.wireProtocol == .kafka ? .kafka : .grpc
+        (ingest.topicCount, ingest.shape, ingest.acks) = (workload.topics, workload.shape, workload.acks)
+        (ingest.replicas, ingest.settings) = (workload.replicas.map(UInt32.init), workload.settings)
+        (ingest.readers, ingest.giveUpSeconds) = (workload.readers, workload.giveUpSeconds)
+        let isPaced = workload.rate != nil || plan.rates != nil
         ingest.batchesInFlight =
-            workload.rate == nil ? max(plan.clients / plan.partitions, 1) : RatePlan.batchesInFlight
-        return ingest
-    }
-
-    private func produce(_ ingest: IngestPlan, _ workload: WorkloadPlan) throws(LoadGenError) {
-        let live = begin(workload, "batches of \(ingest.recordsPerBatch), acks=\(ingest.acks.rawValue)")
-        let outcome = try Blocking.run { try await IngestScenario.run(ingest, live: live) }
-        // Only acks=quorum promises that records survive a restart of all nodes.
-        if ingest.acks == .quorum { self.ingest = (ingest, outcome.ledgers) }
-        conclude(workload, outcome.result, outcome.firstError)
+            isPaced ? IngestPlan.batchesInFlightPaced : max(plan.clients / plan.partitions / workload.topics, 1)
+        if target.foreign != nil { foreignData = .topics(ingest) }
+        return try TopicLoad(ingest)
     }
 
     private func readTopic(_ workload: WorkloadPlan) throws(LoadGenError) {
-        let ingest = batchPlan(workload)
+        var load = try createTopics(workload)
         let filling = LiveCounters()
         progress.begin(
-            "fill", "the topic that is read then", seconds: ingest.warmupSeconds + ingest.windowSeconds, live: filling)
-        let written = try Blocking.run { try await IngestScenario.run(ingest, live: filling) }
-        self.ingest = (ingest, written.ledgers)
-        if let error = written.firstError { progress.say("the first error: \(error)") }
+            "fill", "the topic that is read then", seconds: plan.warmupSeconds + plan.writeSeconds, live: filling)
+        if let error = try load.run(live: filling).firstError { progress.say("the first error: \(error)") }
+        finish(.topics(load), of: workload)
         try meetOthers()
         let isBacklog = workload.workload == .backlog
         let reads = ReadScenarioPlan(
-            endpoints: target.grpcEndpoints, topic: ingest.topic, partitions: ingest.partitions,
-            recordBytes: ingest.recordBytes, form: isBacklog ? .batches : .records,
+            ingest: load.plan, form: isBacklog ? .batches : .records,
             secondsMax: isBacklog ? Self.preparationSecondsMax : plan.writeSeconds)
         let live = begin(workload, "what was written, from its beginning")
         var result = try Blocking.run { try await ReadScenario.run(reads, live: live) }
         result.scenario = workload.workload.row
-        conclude(workload, result, nil)
+        add(result, nil)
+        checkThresholds(workload.thresholds, of: [result])
     }
 
     // MARK: keys
 
-    private func mixKeys(_ workload: WorkloadPlan) throws(LoadGenError) {
-        let target = try leaderPlan(plan.writeSeconds)
-        let clients = try writeKeys(workload, target, seconds: plan.warmupSeconds + plan.writeSeconds)
-        try meetOthers()
-        let note =
-            NumberText.counted(plan.clients, "client")
-            + (workload.rate.map { ", \(NumberText.rate($0))/s" } ?? ", closed loop")
-        let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
-        let outcomes: [ClosedLoopOutcome<MixedClients>] = try mix(clients, target, rate: workload.rate, live: live)
-        let title: String = self.title(of: workload, target)
-        let (row, error) = (workload.workload.row, outcomes.lazy.compactMap(\.firstError).first)
-        if let rate = workload.rate {
-            let point = RateTrial(rate, outcomes).point()
-            let result = ScenarioResult(
-                point, scenario: row, operation: "mixed", title: title, clients: plan.clients,
-                operationBytes: KeyValueCodec.keyBytes + codec.valueBytes)
-            conclude(workload, result, error, point)
-        } else {
-            conclude(workload, KeyValueScenario.result(row, "mixed", title, target, codec, outcomes), error)
-        }
-        check(outcomes.map(\.workload), of: workload)
-    }
-
-    /// Runs the clients of each thread for one window.
-    /// - Parameter rate: of all threads together; nil for a closed loop.
-    func mix(
-        _ clients: [MixedClients], _ target: KeyValuePlan, rate: Double?, live: LiveCounters
-    ) throws(LoadGenError) -> [ClosedLoopOutcome<MixedClients>] {
-        let shares: [Range<Int>] = target.shares
-        return try KeyValueScenario.run(
-            zip(shares, clients).enumerated().map { index, part in
-                var loop = target.loop(part.0)
-                loop.pace = rate.map {
-                    Pace(arrivals: .poisson(seed: codec.seed ^ UInt64(index)), perSecond: $0 / Double(shares.count))
-                }
-                return (loop, part.1)
-            }, grpc: target.grpc, live: live)
-    }
-
-    func title(of workload: WorkloadPlan, _ target: KeyValuePlan) -> String {
-        let parts: String = workload.distribution == .uniform ? "" : " in each thread's part"
-        return "\(workload.mix.text) over \(target.frontEnd) to \(target.target); "
+    private func title(of workload: WorkloadPlan, _ target: KeyValuePlan) -> String {
+        let parts = workload.distribution == .uniform ? "" : " in each thread's part"
+        let shared = workload.connections.map { " on \(NumberText.counted($0, "connection"))" } ?? ""
+        let scans = workload.mix.scan > 0 ? "; scans of 1 to \(workload.scanLength) keys" : ""
+        let expiry = workload.expirySeconds > 0 ? "; keys expire after \(workload.expirySeconds) s" : ""
+        return "\(workload.mix.text) over \(target.route.language.name)\(shared) to \(target.target); "
             + "\(NumberText.grouped(UInt64(workload.keys))) keys, \(workload.distribution.text)\(parts); "
-            + "values of \(codec.valueBytes) B, those read are checked"
-    }
-
-    /// Adds the checks of what the clients read, and keeps what they wrote for the verification.
-    func check(_ clients: [MixedClients], of workload: WorkloadPlan) {
-        ledgers += clients.map(\.ledger)
-        if workload.mix.insert > 0 {
-            let ranOut = clients.contains(where: \.ranOut)
-            report.checks.append(
-                Check(
-                    "enough_new_keys", passed: !ranOut,
-                    detail: ranOut
-                        ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
-                        : "every insert wrote a new key"))
-        }
-        checkValues(workload.workload.row, clients.map(\.findings))
+            + "values of \(codec.sizes.sizeText), those read are checked" + scans + expiry
     }
 
     /// New keys that each thread may write.
@@ -179,38 +192,39 @@ extension Suite {
         return UInt32(min(due * (1 + spareKeys.share) + spareKeys.count, roomMax))
     }
 
-    /// Preloads the keys. Their number is rounded down to a multiple of the number of threads.
+    /// Writes the initial keys if the mix reads. Their number is rounded down to a multiple of the number of threads.
     /// - Parameter seconds: how long the clients may insert new keys afterwards.
     /// - Returns: the clients of each thread, which know what they wrote.
-    func writeKeys(
+    private func writeKeys(
         _ workload: WorkloadPlan, _ target: KeyValuePlan, seconds: Double
     ) throws(LoadGenError) -> [MixedClients] {
         var loading = target
-        loading.warmupSeconds = 0
-        loading.giveUpSeconds = nil
-        loading.windowSeconds = Self.preparationSecondsMax
+        (loading.warmupSeconds, loading.windowSeconds) = (0, Self.preparationSecondsMax)
+        loading.silenceSeconds = 2 * loading.giveUpSeconds
         let shares = loading.shares
         let room = Self.insertRoom(workload, seconds: seconds, threads: shares.count)
         let keys = workload.keys / UInt32(shares.count)
         try footprint?.cover { $0.written = (keys + room) * UInt32(shares.count) }
-        let live = LiveCounters()
-        progress.begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5, live: live)
-        let outcomes = try KeyValueScenario.run(
-            shares.enumerated().map { index, clients in
-                let first = (keys + room) * UInt32(index)
-                return (
-                    loading.loop(clients),
-                    MixedClients(
-                        codec: codec, keys: first..<first + keys, room: room, clients: clients, seed: plan.seed)
-                )
-            }, grpc: target.grpc, live: live)
-        var clients = outcomes.map(\.workload)
-        for index in clients.indices {
-            guard clients[index].isExhausted else {
+        if self.target.foreign != nil { foreignData = .keys(count: (keys + room) * UInt32(shares.count)) }
+        var clients = shares.enumerated().map { index, clients in
+            let first = (keys + room) * UInt32(index)
+            var mixed = MixedClients(
+                codec: codec, keys: first..<first + keys, room: room, clients: clients, seed: plan.seed)
+            (mixed.expirySeconds, mixed.scanLength) = (workload.expirySeconds, workload.scanLength)
+            return mixed
+        }
+        if workload.mix.reads {
+            let live = LiveCounters()
+            progress.begin("load", "\(NumberText.grouped(UInt64(workload.keys))) keys", seconds: 5, live: live)
+            let result = try loading.run(&clients, live: live)
+            if let error = result.firstError, result.all.completed == 0 {
+                throw .cluster("no key could be written: \(error)")
+            }
+            guard clients.allSatisfy(\.isExhausted) else {
                 throw .cluster("the keys could not be written in \(NumberText.fixed(loading.windowSeconds, 0)) s")
             }
-            try clients[index].start(workload.mix, workload.distribution)
         }
+        for index in clients.indices { try clients[index].start(workload.mix, workload.distribution) }
         return clients
     }
 }

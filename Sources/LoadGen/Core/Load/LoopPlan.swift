@@ -1,0 +1,80 @@
+// When a load's operations begin, and when they are given up.
+import Synchronization
+
+/// When the operations of an open loop are due.
+package struct Pace: Sendable {
+    package var arrivals: Arrivals
+    /// Operations per second of one thread.
+    package var perSecond: Double
+
+    package init(arrivals: Arrivals, perSecond: Double) {
+        self.arrivals = arrivals
+        self.perSecond = perSecond
+    }
+}
+
+/// The schedule of one thread.
+package struct LoopPlan: Sendable {
+    /// Operations in flight at most.
+    package var clients: Int
+    package var warmupSeconds: Double
+    /// Infinite for a load that ends with its workload or by its control.
+    package var windowSeconds: Double
+    /// Nil for a closed loop, in which each client goes on as soon as it has its answer.
+    package var pace: Pace?
+    /// The pace of one more client, which has the highest number. It skips what it has no time for.
+    package var besidePerSecond: Double?
+    /// An operation is given up after this long, and one that is due waits this long for a free client.
+    package var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
+    /// A request without an answer for this long has an unknown outcome. The workload may then repeat it elsewhere.
+    package var attemptSeconds: Double = .infinity
+    /// The load fails if it has work and gets no good answer for this long.
+    package var silenceSeconds: Double = .infinity
+    /// Whether an interruption (Ctrl-C) ends the loop.
+    package var endsWhenInterrupted: Bool = true
+    package var control: LoopControl?
+
+    package static let giveUpSecondsUsual: Double = 10
+
+    package init(clients: Int, warmupSeconds: Double = 0, windowSeconds: Double = .infinity, pace: Pace? = nil) {
+        self.clients = clients
+        self.warmupSeconds = warmupSeconds
+        self.windowSeconds = windowSeconds
+        self.pace = pace
+    }
+}
+
+/// When an operation was due and when it succeeded, in nanoseconds of the wire's clock.
+package struct Acknowledgement: Hashable, Sendable {
+    package var due: UInt64
+    package var completed: UInt64
+
+    package init(due: UInt64, completed: UInt64) {
+        self.due = due
+        self.completed = completed
+    }
+}
+
+/// What a loop shares with the thread that injects faults. It keeps 16 bytes for each success, so it suits low rates.
+package final class LoopControl: Sendable {
+    private let stopping: Atomic<Bool> = Atomic(false)
+    private let log: Mutex<[Acknowledgement]> = Mutex([])
+
+    package init() {}
+
+    /// Ends the loop's window. The loop then finishes what is due.
+    package func stop() { stopping.store(true, ordering: .relaxed) }
+
+    package var isStopping: Bool { stopping.load(ordering: .relaxed) }
+
+    func append(_ acknowledgement: Acknowledgement) { log.withLock { $0.append(acknowledgement) } }
+
+    /// Acknowledgements that completed at or after `time`, in order.
+    package func acknowledgements(since time: UInt64) -> [Acknowledgement] {
+        log.withLock { log in
+            var first = log.count
+            while first > 0, log[first - 1].completed >= time { first -= 1 }
+            return Array(log[first...])
+        }
+    }
+}

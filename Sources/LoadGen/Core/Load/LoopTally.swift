@@ -1,0 +1,122 @@
+// What a loop counts and times, in constant memory.
+//
+// The rate comes from the operations that end well inside the window. A closed loop times each operation from its
+// beginning, also one that ends after the window, or a stall across the window's end would be missing. An open loop
+// times each operation that was due inside the window from that moment. In both, a failed operation counts with the
+// time that it waited.
+package import LabKit
+
+package struct LoopTally: Sendable {
+    /// Moments at which the queue of an open loop is measured, from the window's beginning to its end.
+    private static let backlogSamples: Int = 11
+
+    /// In nanoseconds of the wire's clock.
+    package let window: Range<UInt64>
+    package let isPaced: Bool
+    /// What one operation counts for in `counts` and `completed`.
+    package let weight: Int
+    /// Of a closed loop: successes inside the window, and all failures. Of an open loop: what was due inside it.
+    package private(set) var counts: OperationCounts = OperationCounts()
+    /// Successes inside the window.
+    package private(set) var completed: UInt64 = 0
+    package private(set) var latencies: LatencyHistogram = LatencyHistogram()
+    /// The delay from an operation's due time until an idle client began it.
+    package private(set) var lateness: LatencyHistogram = LatencyHistogram()
+    /// For each sample, the operations that became due since the one before, less those that ended.
+    private var backlogChanges: [Int] = Array(repeating: 0, count: backlogSamples + 1)
+    private var lastSuccess: UInt64
+    private var longestGap: UInt64 = 0
+
+    package init(window: Range<UInt64>, isPaced: Bool, weight: Int = 1) {
+        self.window = window
+        self.isPaced = isPaced
+        self.weight = weight
+        lastSuccess = window.lowerBound
+    }
+
+    /// - Parameter from: when it was due; in a closed loop, when it began.
+    package mutating func succeed(from: UInt64, at time: UInt64) {
+        if window.contains(time) {
+            completed += UInt64(weight)
+            longestGap = max(longestGap, time - min(lastSuccess, time))
+            lastSuccess = max(lastSuccess, time)
+        }
+        record(from: from, at: time, times: 1)
+        if window.contains(isPaced ? from : time) { counts.ok += UInt64(weight) }
+    }
+
+    package mutating func fail(from: UInt64, at time: UInt64, mayBeApplied: Bool, times: Int = 1) {
+        record(from: from, at: time, times: times)
+        guard !isPaced || window.contains(from) else { return }
+        if mayBeApplied { counts.unknown += UInt64(weight * times) } else { counts.error += UInt64(weight * times) }
+    }
+
+    mutating func countRetry() { counts.retries += 1 }
+
+    mutating func record(lateness nanoseconds: UInt64) { lateness.record(nanoseconds) }
+
+    private mutating func record(from: UInt64, at time: UInt64, times: Int) {
+        if isPaced ? window.contains(from) : time >= window.lowerBound {
+            latencies.record(time - min(from, time), times: UInt64(times))
+        }
+        guard isPaced else { return }
+        backlogChanges[sample(atOrAfter: from)] += times
+        backlogChanges[sample(atOrAfter: time)] -= times
+    }
+
+    private func sample(atOrAfter time: UInt64) -> Int {
+        guard time > window.lowerBound else { return 0 }
+        let step = max(1, (window.upperBound - window.lowerBound) / UInt64(Self.backlogSamples - 1))
+        return Int(min((time - window.lowerBound - 1) / step + 1, UInt64(Self.backlogSamples)))
+    }
+
+    package var windowSeconds: Double { Double(window.upperBound - window.lowerBound) / 1e9 }
+
+    /// The longest time in the window without a success.
+    package var stallSeconds: Double { Double(max(longestGap, window.upperBound - lastSuccess)) / 1e9 }
+
+    /// The operations that were due and had not ended, at equal steps through the window.
+    package var backlog: [Double] {
+        var size = 0
+        return backlogChanges.dropLast().map { change in
+            size += change
+            return Double(size)
+        }
+    }
+
+    /// Adds another thread's tally of the same load. A stall of the servers shows in both, so the shorter one stays.
+    package mutating func merge(_ other: LoopTally) {
+        counts = counts + other.counts
+        completed += other.completed
+        latencies.merge(other.latencies)
+        lateness.merge(other.lateness)
+        backlogChanges = zip(backlogChanges, other.backlogChanges).map(+)
+        longestGap = UInt64(min(stallSeconds, other.stallSeconds) * 1e9)
+        lastSuccess = window.upperBound
+    }
+}
+
+/// What a loop measured.
+package struct LoopResult: Sendable {
+    package var all: LoopTally
+    /// One for each of the workload's kinds.
+    package var kinds: [LoopTally]
+    /// Of the client beside the others.
+    package var beside: LoopTally?
+    /// Connections that never opened.
+    package var unconnected: Int = 0
+    package var firstError: String?
+    /// When the loop ended.
+    package var ended: UInt64 = 0
+
+    /// The result of several threads together.
+    /// - Parameter parts: at least one.
+    package static func merged(_ parts: [LoopResult]) -> LoopResult {
+        parts.dropFirst().reduce(into: parts[0]) { result, part in
+            result.all.merge(part.all)
+            for kind in result.kinds.indices { result.kinds[kind].merge(part.kinds[kind]) }
+            result.unconnected += part.unconnected
+            result.firstError = result.firstError ?? part.firstError
+        }
+    }
+}

@@ -1,0 +1,86 @@
+// A run is a list of scenarios. This file says which, and what each one calls.
+import LabCluster
+import LoadCore
+
+enum Scenario: Hashable {
+    /// Starts the embedded cluster.
+    case start
+    case skipList, ingest, brokerRows, keyWrites, keyReads, followerReads
+    case workload(WorkloadPlan)
+    case rates(RatePlan, WorkloadPlan)
+    case kubernetes(KubernetesPlan)
+    case groups, partitions, soak, failover, chaos
+    /// Says why a scenario does not run.
+    case leftOut(String)
+    case verify
+
+    /// How many steps the progress display counts for it.
+    var steps: Int {
+        switch self {
+        case .brokerRows: Suite.brokerSteps
+        case .workload(let workload), .rates(_, let workload): workload.prepares && workload.generators == 1 ? 2 : 1
+        case .kubernetes: 3
+        case .leftOut: 0
+        default: 1
+        }
+    }
+}
+
+extension SuitePlan {
+    /// What a run of this plan does, in order.
+    func scenarios(on target: Target) -> [Scenario] {
+        if workload?.workload == .skiplist { return [.skipList] }
+        let isEmbedded = target.cluster != nil
+        let start: [Scenario] = isEmbedded ? [.start] : []
+        // Several generators each read back their own writes. A comparison throws its samples' clusters away.
+        let verify: [Scenario] = workload?.generators ?? 1 > 1 || (isSample && isEmbedded) ? [] : [.verify]
+        switch kind {
+        case .main, .quick:
+            var list: [Scenario] = isHeadlineOnly ? [.ingest] : [.skipList, .ingest, .brokerRows]
+            list += [.keyWrites, .keyReads]
+            if kind == .main, target.respEndpoints.count > 1 { list.append(.followerReads) }
+            if isEmbedded, !injectsFaults {
+                list.append(.leftOut("failover was left out, as asked"))
+            } else if isEmbedded {
+                list.append(nodes > 2 ? .failover : .leftOut("failover needs three nodes or more: skipped"))
+            }
+            return start + list + verify
+        case .broker: return start + (isHeadlineOnly ? [.ingest] : [.ingest, .brokerRows]) + verify
+        case .run, .search, .sweep:
+            return start + (workload.map { load in [rates.map { .rates($0, load) } ?? .workload(load)] } ?? []) + verify
+        case .kubernetes: return start + (kubernetes.map { [.kubernetes($0)] } ?? [])
+        case .groups: return start + [.groups] + verify
+        case .failover: return start + [.failover] + verify
+        case .chaos: return start + [.chaos, .verify]
+        case .partitions: return start + [.partitions]
+        case .soak: return start + [.soak]
+        }
+    }
+}
+
+extension Suite {
+    func run(_ scenario: Scenario) throws(LoadGenError) {
+        switch (scenario, target) {
+        case (.start, .embedded(let cluster)): try start(cluster)
+        case (.skipList, _): try skipList()
+        case (.ingest, _): try ingestRecords()
+        case (.brokerRows, _): try measureBroker()
+        case (.keyWrites, _): try writeKeys()
+        case (.keyReads, _): try readKeys("kv_read", try leaderPlan(plan.readSeconds))
+        case (.followerReads, _): try readFromFollowers()
+        case (.workload(let workload), _): try measure(workload)
+        case (.rates(let rates, let workload), _): try measureRates(rates, of: workload)
+        case (.kubernetes(let workload), _): try measure(workload)
+        case (.groups, _): try consumerGroups()
+        case (.partitions, .embedded(let cluster)): try manyPartitions(cluster)
+        case (.soak, .embedded(let cluster)): try soak(cluster)
+        case (.failover, .embedded(let cluster)): try failover(cluster)
+        case (.failover, .running(let cluster)): try failover(cluster)
+        case (.chaos, .embedded(let cluster)): try chaos(cluster)
+        case (.leftOut(let reason), _): progress.say(reason)
+        case (.verify, _): try verify()
+        case (.start, _), (.partitions, _), (.soak, _), (.failover, _), (.chaos, _):
+            throw .usage("\(plan.kind.rawValue) needs a cluster of Strata that LoadGen may disturb")
+        }
+    }
+}

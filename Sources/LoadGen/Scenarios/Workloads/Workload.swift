@@ -1,0 +1,107 @@
+// The workloads of `run`, `search`, `sweep` and `compare run`, and the protocols that can carry them.
+import ArgumentParser
+package import LoadCore
+import UserInput
+
+/// Letters are those of YCSB's core workloads.
+package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
+    case produce, consume, e2e, backlog, fanout
+    case keysA = "kv-a"
+    case keysB = "kv-b"
+    case keysC = "kv-c"
+    case keysD = "kv-d"
+    case keysF = "kv-f"
+    case put, get
+    // Other names of e2e, put and get. A result has the name that was typed.
+    case deliver
+    case keyWrite = "kv_write"
+    case keyRead = "kv_read"
+    case keysE = "kv-e"
+    case ingest, skiplist
+
+    /// Each workload once, under the name that help and documents use.
+    package static let listed: [Workload] = [
+        .produce, .ingest, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA, .keysB, .keysC, .keysD,
+        .keysE, .keysF, .skiplist,
+    ]
+    /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, and scans
+    /// need servers with history.
+    package static let distinct: [Workload] = allCases.filter {
+        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist].contains($0)
+    }
+
+    package static var allValueStrings: [String] {
+        listed.map(\.row) + allCases.map(\.rawValue).filter { name in !listed.contains { $0.row == name } }
+    }
+
+    /// The part of a command's help that explains the names.
+    package static var help: String {
+        listed.map { "\($0.row): \($0.summary)\n" }.joined() + "e2e, put and get mean deliver, kv_write and kv_read. "
+            + "A file such as Workloads/ycsb-a.yaml can stand for a workload and its options."
+    }
+
+    /// Nil for workloads without keys.
+    package var mix: KeyValueMix? {
+        switch self {
+        case .produce, .ingest, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
+        case .keysA: KeyValueMix(read: 50, update: 50)
+        case .keysB: KeyValueMix(read: 95, update: 5)
+        case .keysC, .get, .keyRead: KeyValueMix(read: 100)
+        case .keysD: KeyValueMix(read: 95, insert: 5)
+        case .keysE: KeyValueMix(insert: 5, scan: 95)
+        case .keysF: KeyValueMix(read: 50, modify: 50)
+        case .put, .keyWrite: KeyValueMix(update: 100)
+        }
+    }
+
+    var distribution: KeyDistribution {
+        switch self {
+        case .put, .get, .keyWrite, .keyRead: .uniform
+        case .keysD: .latest(skew: KeyDistribution.usualSkew)
+        default: .zipf(skew: KeyDistribution.usualSkew)
+        }
+    }
+
+    /// Whether a batch is done only when readers have it. Such a workload always runs at a given rate, because a closed
+    /// loop would only measure queueing time.
+    var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
+    /// Whether a topic is filled first and then read as fast as it comes.
+    package var reads: Bool { self == .consume || self == .backlog }
+    package var takesRate: Bool { !reads && self != .skiplist }
+    var isAboutTopics: Bool { mix == nil && self != .skiplist }
+
+    /// The workload's name in results.
+    package var row: String { rawValue.replacing("-", with: "_") }
+
+    /// One line for people.
+    package var summary: String {
+        switch self {
+        case .produce: "batches of records to the partitions of a topic"
+        case .ingest: "as produce, with batches of 1000 and six in flight for each partition"
+        case .consume: "a filled topic, read record by record by one reader"
+        case .e2e, .deliver: "from when a batch is due until a reader that follows its partition has it"
+        case .backlog: "a filled topic, read to its end in batches by a reader for each partition"
+        case .fanout: "as deliver, until each of several readers has it"
+        case .skiplist: "random puts and gets on the server's memtable, in this process"
+        default: (mix?.text ?? "") + "; keys: " + distribution.text
+        }
+    }
+
+    /// Also takes `delivery`, as a suite calls its row.
+    package init?(argument: String) { self.init(typed: argument == "delivery" ? "deliver" : argument) }
+}
+
+/// The values of `--protocol`.
+package enum WireProtocol: String, ExpressibleByArgument, CaseIterable, Sendable {
+    case resp, http, grpc, etcd, kafka
+
+    package init?(argument: String) { self.init(typed: argument) }
+}
+
+extension ProducerAcks: ExpressibleByArgument {
+    /// Also takes Kafka's `all`, `1` and `0`.
+    package init?(argument: String) {
+        self.init(
+            typed: ["all": "quorum", "-1": "quorum", "1": "leader", "0": "none"][TypedValue.word(argument)] ?? argument)
+    }
+}

@@ -1,0 +1,285 @@
+// The options of a workload, which `run`, `search` and `sweep` share. One that would have no effect is refused.
+package import ArgumentParser
+import LabCluster
+import LabKit
+package import LoadCore
+import Records
+import UserInput
+
+package struct WorkloadOptions: ParsableArguments {
+    @Argument(help: "What to load.")
+    package var workload: Workload
+
+    @Option(
+        name: .customLong("protocol"),
+        help: "Keys go by resp, http, grpc or etcd (default: resp; scans: etcd), records by grpc or kafka.")
+    var wireProtocol: WireProtocol?
+
+    @Option(
+        help: """
+            Operations due per second: an open loop with Poisson arrivals, whose latencies count from the due moment \
+            (default: as fast as --clients get their answers; deliver and fanout: 10k).
+            """)
+    package var rate: String?
+
+    @Option(help: "Seconds before the measured window (default: 1).", transform: TypedOption.seconds)
+    package var warmup: Double?
+
+    @Option(
+        help: """
+            What the result must keep, else the exit code is 99: p95<10ms, rate>20k, or read:p99<2ms for one kind of \
+            operation; may be given several times.
+            """)
+    package var threshold: [String] = []
+
+    @Option(help: "For keys: percentages of operations, \(KeyValueMix.form) (default: the workload's).")
+    package var mix: String?
+
+    @Option(help: "For keys: \(KeyDistribution.form) (default: the workload's).")
+    var distribution: String?
+
+    @Option(
+        help: "For keys: how many; a mix that reads writes them first (default: 200000).", transform: TypedOption.count)
+    package var keys: UInt32?
+
+    @Option(
+        help:
+            "For keys: connections that the clients share (default: one each; by grpc and etcd, one for each thread).",
+        transform: TypedOption.count)
+    var connections: Int?
+
+    @Option(
+        help: "For keys by resp: each write lets its key expire after this time.", transform: TypedOption.wholeSeconds)
+    var ttl: Int?
+
+    @Option(help: "For scans: each asks for 1 to this many keys (default: 100).", transform: TypedOption.count)
+    var scanLength: Int?
+
+    @Option(help: "For topics: how many, each with --partitions (default: 1).", transform: TypedOption.count)
+    var topics: Int?
+
+    @Option(
+        help: "For topics: bytes of a record's value, or a range such as 100..4KiB (default: 100).",
+        transform: LabOptions.sizes)
+    var recordSize: ClosedRange<Int>?
+
+    @Option(help: "For topics: records have so many different keys (default: no keys).", transform: TypedOption.count)
+    var recordKeys: Int?
+
+    @Option(help: "For topics: records of a batch (default: 100).", transform: TypedOption.count)
+    var batch: Int?
+
+    @Option(help: "For topics: the producer's codec, none, gzip, snappy, lz4 or zstd.", transform: TypedValue.word)
+    var compression: String?
+
+    @Option(help: "For topics: replicas of each partition (default: the cluster's).", transform: TypedOption.count)
+    var replicas: Int?
+
+    @Option(help: "For topics: a setting, name=value; may be given several times.")
+    var topicSetting: [String] = []
+
+    @Option(help: "For produce: who has stored a batch when it counts: none, leader or quorum (default: quorum).")
+    var acks: ProducerAcks?
+
+    @Option(help: "For fanout: readers of each partition (default: 4).")
+    var readers: Int?
+
+    @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is that of all.")
+    var workers = 1
+
+    @Option(
+        help: """
+            For generators on several machines: a name for this run and how many there are, monday/4. They begin \
+            together; \(ProgramName.loadGen) merge makes one run of theirs.
+            """)
+    var meet: String?
+
+    @Flag(help: "Print the workload with all its values, and start nothing.")
+    var dryRun: Bool = false
+
+    package init() {}
+
+    /// Options that are passed unchanged to each generator.
+    private static let sharedNames: Set<String> = [
+        "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers", "duration", "clients", "value-size",
+        "partitions", "batch", "protocol", "connections", "ttl", "scan-length", "topics", "record-keys", "compression",
+        "replicas", "topic-setting",
+    ]
+
+    /// The options of a command line that each of several generators gets.
+    package static func shared(in line: [String]) -> [String] {
+        var words: [String] = []
+        for (index, word) in line.enumerated() where word.hasPrefix("--") {
+            let name = word.dropFirst(2).prefix { $0 != "=" }
+            if word == "--quick" { words.append(word) }
+            guard sharedNames.contains(String(name)) else { continue }
+            words.append(word)
+            if !word.contains("="), index + 1 < line.count { words.append(line[index + 1]) }
+        }
+        return words
+    }
+
+    /// Gives `suite` this workload.
+    /// - Parameter variesRate: for a search or a sweep.
+    package func adjust(_ suite: inout SuitePlan, _ options: LabOptions, variesRate: Bool = false) throws(LoadGenError)
+    {
+        try refuseUseless(options, variesRate: variesRate)
+        if let warmup, !(0...600).contains(warmup) { throw .usage("--warmup must be between 0 and 600 seconds") }
+        suite.warmupSeconds = warmup ?? suite.warmupSeconds
+        var plan = WorkloadPlan(workload: workload, wireProtocol: wireProtocol)
+        plan.isDryRun = dryRun
+        if let rate { plan.rate = try RateOptions.rate(rate, of: "rate") }
+        if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
+        if workload.mix != nil { try describeKeys(&plan, suite, options) }
+        if workload.isAboutTopics { try describeTopics(&plan, suite, options) }
+        if workload == .ingest, options.clients == nil { suite.clients = 6 * suite.partitions * plan.topics }
+        for text in threshold { plan.thresholds.append(try Self.threshold(text, of: plan)) }
+        // An operation that is given up must have missed every threshold by then.
+        let longest = plan.thresholds.compactMap(\.objective.responseSecondsMax).max() ?? 0
+        plan.giveUpSeconds = max(plan.giveUpSeconds, longest + 1)
+        try describeGenerators(&plan, options)
+        if plan.wireProtocol == .etcd, options.endpoints == nil,
+            !suite.serverArguments.contains(where: { $0.hasPrefix("--history") })
+        {
+            suite.serverArguments += ["--history", "on"]
+        }
+        suite.workload = plan
+    }
+
+    private func describeKeys(_ plan: inout WorkloadPlan, _ suite: SuitePlan, _ options: LabOptions)
+        throws(LoadGenError)
+    {
+        plan.distribution = workload.distribution
+        if let distribution {
+            guard let parsed = KeyDistribution(parsing: distribution) else {
+                throw .usage("'\(distribution)' is not a valid --distribution; write \(KeyDistribution.form)")
+            }
+            plan.distribution = parsed
+        }
+        plan.mix = workload.mix ?? plan.mix
+        if let mix {
+            guard let parsed = KeyValueMix(parsing: mix) else {
+                throw .usage("'\(mix)' is not a valid --mix; write for example \(KeyValueMix.form)")
+            }
+            plan.mix = parsed
+        }
+        plan.keys = keys ?? (options.quick && plan.mix.reads ? plan.keys / 10 : plan.keys)
+        (plan.connections, plan.expirySeconds, plan.scanLength) = (connections, ttl ?? 0, scanLength ?? plan.scanLength)
+        try LabOptions.check("keys", Int(plan.keys), max(suite.clients, 2)...Int(WorkloadPlan.keysMax))
+        try LabOptions.check("connections", connections ?? 1, 1...suite.clients)
+        try LabOptions.check("ttl", ttl ?? 1, 1...WorkloadPlan.expirySecondsMax)
+        try LabOptions.check("scan-length", plan.scanLength, 1...WorkloadPlan.scanLengthMax)
+        if plan.mix.scan > 0 { plan.wireProtocol = wireProtocol ?? .etcd }
+        if wireProtocol == .kafka { throw .usage("--protocol kafka has no keys; use resp, http, grpc or etcd") }
+        if plan.mix.scan > 0, plan.wireProtocol != .etcd {
+            throw .usage("only --protocol etcd reads keys in order; use it, or leave the scans out")
+        }
+        if plan.mix.scan == 0, scanLength != nil { throw .usage("--scan-length needs a mix with scans: leave it out") }
+        if ttl != nil, plan.wireProtocol ?? .resp != .resp { throw .usage("--ttl needs --protocol resp") }
+    }
+
+    private func describeTopics(_ plan: inout WorkloadPlan, _ suite: SuitePlan, _ options: LabOptions)
+        throws(LoadGenError)
+    {
+        let sizes = recordSize ?? plan.shape.recordBytes
+        plan.shape = BatchShape(recordBytes: sizes, records: batch ?? (workload == .ingest ? 1000 : plan.shape.records))
+        plan.shape.keys = recordKeys ?? 0
+        if let compression {
+            guard let codec = RecordCodec.allCases.first(where: { "\($0)" == compression }) else {
+                throw .usage("'\(compression)' is not a --compression; use none, gzip, snappy, lz4 or zstd")
+            }
+            plan.shape.compression = codec
+        }
+        (plan.topics, plan.replicas, plan.acks) = (topics ?? 1, replicas, acks ?? .quorum)
+        plan.readers = readers ?? (workload == .fanout ? WorkloadPlan.readersUsual : workload.needsRate ? 1 : 0)
+        for text in topicSetting {
+            let parts = text.split(separator: "=", maxSplits: 1).map { TypedValue.trimmed(String($0)) }
+            guard parts.count == 2 else { throw .usage("--topic-setting \(TypedValue.quoted(text)) is not name=value") }
+            plan.settings[parts[0]] = parts[1]
+        }
+        for size in [sizes.lowerBound, sizes.upperBound] {
+            try LabOptions.check("record-size", size, IngestCodec.recordBytesMin...WorkloadPlan.recordBytesMax)
+        }
+        try LabOptions.check("batch", plan.shape.records, 1...WorkloadPlan.recordsPerBatchMax)
+        try LabOptions.check("readers", readers ?? 1, 1...WorkloadPlan.readersMax)
+        try LabOptions.check("topics", plan.topics, 1...SuitePlan.partitionsMax / suite.partitions)
+        try LabOptions.check("replicas", replicas ?? 1, 1...SuitePlan.nodesMax)
+        try LabOptions.check("record-keys", recordKeys ?? suite.partitions, suite.partitions...Int(Int32.max))
+        guard sizes.upperBound * plan.shape.records <= WorkloadPlan.batchBytesMax else {
+            throw .usage("--batch times --record-size must be at most 8 MiB")
+        }
+        guard [.grpc, .kafka].contains(wireProtocol ?? .grpc) else {
+            throw .usage("records go by --protocol grpc or kafka")
+        }
+        guard wireProtocol == .kafka || ForeignSystem.named(in: [options.endpoints ?? ""]).0 == .kafka else { return }
+        guard plan.acks != .none else { throw .usage("by Kafka's protocol, --acks is leader or quorum") }
+        guard workload != .consume else {
+            throw .usage("consume measures the Swift client's reader; with --protocol kafka use backlog")
+        }
+    }
+
+    private func describeGenerators(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
+        plan.generators = workers
+        if let meet { plan.meeting = try GeneratorMeetingPoint(parsing: meet) }
+        guard meet == nil || (options.endpoints != nil && workers == 1) else {
+            throw .usage("--meet is for generators that load one running cluster: give --endpoints, and no --workers")
+        }
+        try LabOptions.check("workers", workers, 1...WorkloadPlan.generatorsMax)
+        if let rate = plan.rate, workers > 1, rate / Double(workers) < RateSearch.rateMin {
+            throw .usage("each of \(workers) --workers needs a rate of \(Int(RateSearch.rateMin)) per second or more")
+        }
+    }
+
+    private static func threshold(_ text: String, of plan: WorkloadPlan) throws(LoadGenError) -> WorkloadPlan.Threshold
+    {
+        let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
+        var threshold = WorkloadPlan.Threshold(objective: try RateOptions.objective(parts.count == 2 ? parts[1] : text))
+        if parts.count == 2 {
+            let kinds = plan.mix.shares.filter { $0.percent > 0 }.map(\.kind)
+            guard let kind = kinds.first(where: { "\($0)" == TypedValue.word(parts[0]) }) else {
+                let known = kinds.isEmpty ? "leave it out" : "it has " + kinds.map { "\($0)" }.joined(separator: ", ")
+                throw .usage("--threshold: the workload has no operation \(TypedValue.quoted(parts[0])); \(known)")
+            }
+            if kinds.count > 1 { threshold.kind = kind }
+        }
+        if plan.workload.reads, threshold.objective.responseSecondsMax != nil {
+            throw .usage(
+                "\(plan.workload.rawValue) has no latencies; its --threshold can only be about rate and errors")
+        }
+        return threshold
+    }
+
+    private func refuseUseless(_ options: LabOptions, variesRate: Bool) throws(LoadGenError) {
+        let (hasKeys, hasTopics) = (workload.mix != nil, workload.isAboutTopics)
+        let (hasServers, isOpen) = (workload != .skiplist, rate != nil || workload.needsRate)
+        var given: [(name: String, isGiven: Bool, isOfUse: Bool)] = [
+            ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
+            ("keys", keys != nil, hasKeys),
+            ("connections", connections != nil, hasKeys), ("ttl", ttl != nil, hasKeys),
+            ("scan-length", scanLength != nil, hasKeys), ("topics", topics != nil, hasTopics),
+            ("record-size", recordSize != nil, hasTopics), ("record-keys", recordKeys != nil, hasTopics),
+            ("compression", compression != nil, hasTopics), ("replicas", replicas != nil, hasTopics),
+            ("topic-setting", !topicSetting.isEmpty, hasTopics),
+            ("acks", acks != nil, workload == .produce || workload == .ingest),
+            ("readers", readers != nil, workload == .fanout), ("rate", rate != nil, workload.takesRate),
+            ("protocol", wireProtocol != nil, hasServers), ("endpoints", options.endpoints != nil, hasServers),
+            ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, hasServers && !variesRate),
+            ("meet", meet != nil, hasServers && !variesRate),
+        ]
+        // A released search or sweep takes these with any workload.
+        if !variesRate {
+            given += [
+                ("batch", batch != nil, hasTopics), ("value-size", options.valueSize != nil, hasKeys),
+                ("partitions", options.partitions != nil, hasTopics),
+                ("clients", options.clients != nil, hasKeys || (hasTopics && !isOpen)),
+                ("trials", options.trials != nil, false), ("no-failover", options.noFailover, false),
+            ]
+        }
+        for option in given where option.isGiven && !option.isOfUse {
+            let hint = option.name == "compression" ? ", or give it to the servers in --server-options" : ""
+            throw .usage(
+                "\(workload.rawValue)\(isOpen ? " at a rate" : "") has no use for --\(option.name): leave it out\(hint)"
+            )
+        }
+    }
+}
