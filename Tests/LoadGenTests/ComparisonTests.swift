@@ -18,6 +18,8 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         for line in [
             ["backends", "HEAD"], ["commits", "HEAD"], ["runs"], ["backends", "--blocks", "1"],
             ["backends", "--loadgen", "/none"], ["runs", "A", "B", "--quick"], ["commits", "A", "B", "--loadgen", "C"],
+            ["backends", "--side", ""], ["backends", "--clients", "8"], ["run", "kv_a", "--side", ""],
+            ["commits", "A", "--qick"],
         ] {
             let command = try CompareCommand.parse(line)
             #expect(throws: LoadGenError.self, "\(line)") { try command.check() }
@@ -34,17 +36,40 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
 
     /// LoadGen must accept the command line of every child.
     @Test(arguments: ComparisonKind.allCases) func everyMeasurementIsACommandOfLoadGen(kind: ComparisonKind) throws {
-        for side in kind.sides(executable: "LoadGen") {
-            for measurement in Measurement.all(for: kind) {
-                let line = measurement.arguments(side, .quick, folder: "/data", seed: 7)
-                let command = try LoadGenCommand.parseSubcommand(line)
-                switch command {
-                case let command as DiskCommand: try command.check()
-                case let command as StorageCommand: _ = try command.plan()
-                case let command as SuiteCommand: _ = try command.options.plan(command.kind, command: line)
-                default: Issue.record("\(line) is no measurement")
-                }
+        for measurement in Measurement.all(for: kind) where !measurement.rows.isEmpty {
+            for side in measurement.sides(of: kind.sides(executable: "LoadGen")) {
+                try accept(measurement.arguments(side, .quick, folder: "/data", seed: 7))
             }
+        }
+    }
+
+    @Test(arguments: [[], ["--brokers", "127.0.0.1:1,127.0.0.1:2", "--setting", "flush.messages=1"]])
+    func kafkaIsAPresetOfRuns(words: [String]) throws {
+        let kafka = try #require(try CompareCommand.parse(["kafka", "--quick"] + words).ownCommand() as? KafkaCommand)
+        #expect(kafka.options.quick)
+        let side = ComparisonSide(name: "", executable: "", options: try kafka.baseline().options)
+        #expect(side.options.contains("--endpoints=kafka://127.0.0.1:1,kafka://127.0.0.1:2") != words.isEmpty)
+        for measurement in kafka.measurements { try accept(measurement.arguments(side, .quick, folder: "", seed: 7)) }
+        let rows = kafka.measurements.flatMap(\.rows).map(\.name)
+        #expect(Set(rows).isSuperset(of: ["ingest", "batch latency, mean", "raw reads"]))
+        #expect(rows.contains("servers' memory") == words.isEmpty)
+    }
+
+    @Test func peersIsAPresetWithItsOwnOptions() throws {
+        let line = try command("peers", "kv", "--seconds", "2", "--rows", "Redis")
+        let peers = try #require(try line.ownCommand() as? PeersCommand)
+        #expect(peers.suite == .kv && peers.seconds == 2 && peers.options.rows == "Redis")
+        #expect(throws: LoadGenError.self) { try command("peers", "nobody").ownCommand() }
+    }
+
+    private func accept(_ line: [String]) throws {
+        switch try LoadGenCommand.parseSubcommand(line) {
+        case let command as DiskCommand: try command.check()
+        case let command as StorageCommand: _ = try command.plan()
+        case let command as any LabCommand:
+            var plan = try command.options.plan(command.kind, command: line)
+            try command.adjust(&plan)
+        default: Issue.record("\(line) is no measurement")
         }
     }
 
@@ -73,10 +98,21 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         }
     }
 
-    @Test func theQuickTourOfBackendsIsShort() throws {
-        let quick = try command("backends", "--quick")
-        let measurements = try quick.measurements()
-        #expect(Set(measurements.map(\.name)) == Measurement.tour)
-        #expect(try command("backends", "--quick", "--rows", "server").measurements().count == 2)
+    @Test(arguments: ["backends", "allocators"]) func aQuickPresetHasTheFourHeadlineRows(preset: String) throws {
+        let measurements = try command(preset, "--quick").measurements()
+        #expect(measurements.map(\.name) == ["skiplist", "ingest", "kv_write", "failover"])
+        #expect(measurements[0].rows.isEmpty == (preset == "backends"))
+        let details = ["kv_write p99.9", "kv_write resident memory", "skiplist time to free"]
+        #expect(Set(measurements.flatMap(\.rows).map(\.name)).isSuperset(of: details) == (preset == "allocators"))
+        #expect(try command(preset, "--quick", "--rows", "server").measurements().count == 2)
+        #expect(try command(preset, "--rows", "kv_write;ingest").measurements().map(\.name) == ["ingest", "kv_write"])
+        #expect(try command(preset).measurements().contains { $0.name == "server, 6 partitions," })
+    }
+
+    @Test func anOlderBuildRunsItsSuiteInPlaceOfSamples() throws {
+        let measurements = Measurement.forOlderBuild(try command("commits", "A", "B", "--quick").measurements())
+        #expect(measurements.flatMap(\.rows).map(\.name) == ["suite ingest", "suite kv_write", "suite failover"])
+        let line = measurements[1].arguments(ComparisonSide(name: "", executable: ""), .quick, folder: "/", seed: 1)
+        #expect(line.starts(with: ["suite", "quick", "--trials=1"]))
     }
 }

@@ -3,7 +3,7 @@
 import Base
 package import Foundation
 import Glibc
-import LabKit
+package import LabKit
 package import LoadCore
 
 package enum ChildRun {
@@ -58,6 +58,11 @@ package enum ChildRun {
             MonotonicClock.sleep(seconds: 0.01)
         }
         return lines.map { output($0.log) }
+    }
+
+    /// Runs a program that answers at once, with its errors in its output; nil if it does not answer.
+    package static func ask(_ executable: String, _ arguments: [String]) -> CommandCapture.Output? {
+        CommandCapture.run(["sh", "-c", "exec \"$0\" \"$@\" 2>&1", executable] + arguments, deadlineSeconds: 60)
     }
 
     private static func output(_ log: String) -> String {

@@ -11,11 +11,12 @@ import UserInput
 struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "reproduce",
-        abstract: "Prints the command that repeats a stored run, or runs it; says what is different here.",
+        abstract:
+            "Prints the command that repeats a stored run or comparison, or runs it; says what is different here.",
         discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.",
         shouldDisplay: false)
 
-    @Argument(help: "A run: its id, its folder, or the path of a run.json.")
+    @Argument(help: "A run or a comparison: its id, its folder, or its JSON file.")
     var stored: String
 
     @Flag(help: "Run it.")
@@ -25,15 +26,13 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     var results: String = "Results"
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        let report = try StoredRun.read(StoredRun.path(stored, results: results))
+        let (then, line, changes) = try repetition(in: ProcessInfo.processInfo.environment)
         let executable = try ComparisonStage.executable()
         let checkout = PackageCheckout.containing(executable: executable)?.folder
         let here = RunEnvironment.capture(dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
-        for difference in Self.differences(report.environment, here) {
+        for difference in Self.differences(then, here) {
             StandardError.write("differs from that run: \(difference)\n")
         }
-        let line = Self.command(report)
-        let changes = Self.changes(to: ProcessInfo.processInfo.environment, for: report)
         let prefix = changes.isEmpty ? [] : ["env"] + changes
         guard run else {
             let typed: [String] = prefix + [ProgramName.loadGen] + line.dropFirst()
@@ -44,6 +43,20 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         let argv: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
         execvp(words[0], argv)
         throw .failed("can't start \(executable): \(String(cString: strerror(errno)))")
+    }
+
+    /// Returns the stored machine, the command line, and the arguments of `env`.
+    private func repetition(
+        in environment: [String: String]
+    ) throws(LoadGenError) -> (then: RunEnvironment, line: [String], changes: [String]) {
+        guard let comparison = ComparisonReport.stored(stored, results: results) else {
+            let report = try StoredRun.read(StoredRun.path(stored, results: results))
+            return (report.environment, Self.command(report), Self.changes(to: environment, for: report))
+        }
+        guard let arguments = comparison.repeatingArguments else {
+            throw .usage("that comparison has no command line; it is of an earlier version, or of stored runs")
+        }
+        return (comparison.environment, [ProgramName.loadGen] + arguments, comparison.changes(to: environment))
     }
 
     /// Returns the run's command line. Adds `--seed` if the run chose its seed at random.

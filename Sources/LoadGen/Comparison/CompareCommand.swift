@@ -1,4 +1,4 @@
-// `LoadGen compare`: compares the values of an option, two commits, or stored runs on this machine. The command line is
+// `LoadGen compare`: compares any sides under one workload, or runs a preset. The command line is
 // validated before anything is built or started.
 package import ArgumentParser
 import Foundation
@@ -8,27 +8,54 @@ import UserInput
 
 extension ComparisonKind: ExpressibleByArgument {
     package init?(argument: String) { self.init(typed: argument) }
-
-    package static var allValueStrings: [String] { allCases.filter { $0 != .peers }.map(\.rawValue) }
 }
 
 package struct CompareCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
         commandName: "compare",
         abstract: "Measures two or more things in turn and says whether they differ, or whether it is noise.",
+        usage: """
+            \(ProgramName.loadGen) compare run <workload> [<options of run>] --side <side> --side <side> [<options>]
+            \(ProgramName.loadGen) compare <preset> [<options>]
+            """,
         discussion: """
-            backends: posix, uring · allocators: system, arena, jemalloc · engines: lsm, hashlog · transports: tcp, \
-            grpc · security: off, tls, full · \
-            matrix: backends with allocators · commits A B: release builds of two commits · runs A B: stored \
-            runs · aa: a thing with itself, to see this machine's noise.
+            \(ProgramName.loadGen) compare run kv_a --side '--io posix' --side '--io uring' --quick
+            \(ProgramName.loadGen) compare run kv_write --side '' --side 'name=old --server PATH'
+            \(ProgramName.loadGen) compare run kv_b --side '--endpoints redis://localhost:6379' --side '--nodes 1'
+            \(ProgramName.loadGen) compare allocators --quick
+
+            run takes the workloads and options of `\(ProgramName.loadGen) run`, and the workload failover. Each side \
+            adds options of its own. A flag that run does not know goes to the servers. For one that both know, write \
+            --side '--server-options "--compression zstd"'.
+
+            Presets:
+            backends: posix, uring
+            allocators: system, arena, jemalloc
+            engines: lsm, hashlog
+            transports: tcp, grpc
+            security: off, tls, full
+            matrix: backends with allocators
+            keys: what expiry, history and a large store cost
+            commits A B: release builds of two commits
+            runs A B: stored runs
+            aa: a thing with itself, to see this machine's noise
+            peers SUITE: other systems; `\(ProgramName.loadGen) help peers` has its options
+            kafka: Kafka's protocol, or your brokers; see `\(ProgramName.loadGen) help kafka`
 
             The first side is the baseline. Docs/Comparing.md says how to read the result.
             """)
 
-    @Argument(help: "What to compare.")
+    @Argument(help: "run, or a preset.")
     package var kind: ComparisonKind
 
-    @Argument(help: "For commits and runs: the two sides, the baseline first.")
+    @Argument(
+        parsing: .allUnrecognized,
+        help: "For run: the workload and its options. For commits and runs: the two sides, the baseline first.")
+    package var words: [String] = []
+
+    @Option(
+        name: .customLong("side"), parsing: .unconditionalSingleValue,
+        help: "For run, twice or more: a side's options in quotes. '' is the defaults, and name=WORD labels a side.")
     package var sides: [String] = []
 
     @OptionGroup package var options: BlockOptions
@@ -36,32 +63,66 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     package init() {}
 
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        try ComparisonStage.run(self, arguments: arguments)
+        try check()
+        if let own = try ownCommand() { return try own.execute(arguments) }
+        return try ComparisonStage.run(self, arguments: arguments)
+    }
+
+    /// The command of a preset that has options of its own; nil for the others.
+    func ownCommand() throws(LoadGenError) -> (any DirectCommand)? {
+        do {
+            switch kind {
+            case .peers:
+                var command = try PeersCommand.parse(words)
+                command.options = options
+                return command
+            case .kafka:
+                var command = try KafkaCommand.parse(words)
+                command.options = options
+                return command
+            default: return nil
+            }
+        } catch {
+            throw .usage("\(Self.message(for: error)); see \(ProgramName.loadGen) help \(kind.rawValue)")
+        }
     }
 
     /// The measurements that were asked for.
     package func measurements() throws(LoadGenError) -> [Measurement] {
-        let all: [Measurement] = Measurement.all(for: kind)
-        guard !isTour else { return all.filter { Measurement.tour.contains($0.name) } }
+        var all = Measurement.all(for: kind)
+        if kind == .run {
+            let workload = try SampledWorkload(typed: words, sides: ComparisonSide.parse(sides, executable: ""))
+            all = [Measurement(name: workload.workload, work: .workload(workload))]
+        }
+        guard !isTour else { return all.filter { Measurement.tour(of: kind).contains($0.name) } }
         return try options.choose(among: all, name: \.name)
     }
 
-    /// Whether only a few measurements run. All that a backend affects would take a quarter of an hour.
-    var isTour: Bool { kind == .backends && options.quick && options.rows == nil }
+    /// Whether only the main measurements of a preset run.
+    var isTour: Bool { kind != .run && options.quick && options.rows == nil }
 
     /// Validates the arguments.
     package func check() throws(LoadGenError) {
-        if kind == .peers {
-            throw .usage(
-                "other systems have a command of their own: "
-                    + "\(ProgramName.loadGen) peers all")
+        let name = "\(ProgramName.loadGen) compare"
+        guard kind == .run || sides.isEmpty else {
+            throw .usage("\(kind.rawValue) has its own sides; for yours write \(name) run WORKLOAD --side … --side …")
         }
-        let isAboutSides = kind == .commits || kind == .runs
-        guard sides.count == (isAboutSides ? 2 : 0) else {
-            throw .usage(
-                isAboutSides
-                    ? "\(kind.rawValue) needs two sides: \(ProgramName.loadGen) compare \(kind.rawValue) BASELINE OTHER"
-                    : "\(kind.rawValue) has its own sides; leave out '\(sides.joined(separator: " "))'")
+        switch kind {
+        case .peers, .kafka: break
+        case .run:
+            guard sides.count >= 2 else {
+                throw .usage("give --side twice or more: \(name) run kv_write --side '' --side '--io uring'")
+            }
+        case .commits, .runs:
+            try refuse(words.first { $0.hasPrefix("-") })
+            guard words.count == 2 else {
+                throw .usage("\(kind.rawValue) needs two sides: \(name) \(kind.rawValue) BASELINE OTHER")
+            }
+        default:
+            try refuse(words.first { $0.hasPrefix("-") })
+            guard words.isEmpty else {
+                throw .usage("\(kind.rawValue) has its own sides; leave out '\(words.joined(separator: " "))'")
+            }
         }
         if kind == .runs, options.isAboutMeasuring {
             throw .usage("runs were measured before: leave out the options that say how to measure")
@@ -70,5 +131,12 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             throw .usage("commits are built by themselves: leave --loadgen out")
         }
         try options.check()
+    }
+
+    private func refuse(_ option: String?) throws(LoadGenError) {
+        guard let option else { return }
+        throw .usage(
+            "\(kind.rawValue) has no option \(TypedValue.quoted(option)); see \(ProgramName.loadGen) compare --help. "
+                + "Only compare run takes the options of a workload")
     }
 }

@@ -14,6 +14,14 @@ struct ComparedRow {
         self.quantity = quantity
         self.isPrimary = isPrimary
     }
+
+    /// Makes the rates primary, or the first row if there is no rate.
+    static func marked(_ rows: [(name: String, quantity: Quantity)]) -> [ComparedRow] {
+        let hasRate = rows.contains { $0.quantity == .rate }
+        return rows.enumerated().map { index, row in
+            ComparedRow(row.name, row.quantity, isPrimary: hasRate ? row.quantity == .rate : index == 0)
+        }
+    }
 }
 
 /// What one run of one side gave.
@@ -50,16 +58,12 @@ struct ComparedWork {
         self.measure = measure
     }
 
-    /// A measurement that gives only figures. Its rates are primary, or its first row if it has no rate.
+    /// A measurement that gives only figures.
     init(
         name: String, sides: [String], rows: [(name: String, quantity: Quantity)],
         measure: @escaping (_ side: Int, _ folder: String, _ seed: UInt64) throws(LoadGenError) -> [Double]
     ) {
-        let hasRate = rows.contains { $0.quantity == .rate }
-        let marked = rows.enumerated().map { index, row in
-            ComparedRow(row.name, row.quantity, isPrimary: hasRate ? row.quantity == .rate : index == 0)
-        }
-        self.init(name: name, sides: sides, rows: marked, knowsServers: true) {
+        self.init(name: name, sides: sides, rows: ComparedRow.marked(rows), knowsServers: true) {
             side, folder, seed throws(LoadGenError) in
             SideOutcome(figures: try measure(side, folder, seed))
         }

@@ -110,7 +110,7 @@ extension ComparisonReport {
             return "Measure at least \(PairedComparison.blocksMin) blocks."
         }
         switch kind {
-        case .peers, .runs: return nil
+        case .peers, .kafka, .keys, .runs: return nil
         case .aa:
             return rows.contains(where: \.differs)
                 ? "These sides are equal, so repeat this before you trust a comparison on this machine."

@@ -32,7 +32,7 @@ package enum ComparisonPage {
         text += paragraphs(result.failures.map { "Not measured: \($0)" } + result.notes)
         text += "<h2>What was run</h2>\n" + paragraphs([ComparisonText.surroundings(result)])
         if let command = ComparisonText.command(result) { text += "<p><code>\(Page.escaped(command))</code></p>\n" }
-        text += settings(result.sides ?? [])
+        text += settings(result)
         if !result.rows.isEmpty { text += folded("All figures", figures(result)) }
         if let checks = result.checks, !checks.isEmpty {
             text += folded("Checks", table(checks), isOpen: !result.isValid)
@@ -77,19 +77,16 @@ package enum ComparisonPage {
         return lines.isEmpty ? "" : head + lines.joined()
     }
 
-    /// The settings in which the sides differ, and folded away those that they share.
-    private static func settings(_ sides: [ComparisonReport.Side]) -> String {
-        let names = Set(sides.flatMap(\.settings.keys)).sorted()
-        let shared = names.filter { name in Set(sides.map { $0.settings[name] }).count == 1 }
-        func table(_ names: [String], _ sides: [ComparisonReport.Side], heads: [String]) -> String {
+    /// The notable settings of each side, and the others folded away.
+    private static func settings(_ result: ComparisonReport) -> String {
+        let (sides, notable) = (result.sides ?? [], result.notableSettings)
+        func table(_ names: [String]) -> String {
             Page.table(
-                (["setting"] + heads).map { Page.Column($0, isText: true) },
+                (["setting"] + sides.map(\.name)).map { Page.Column($0, isText: true) },
                 names.map { name in ([name] + sides.map { $0.settings[name] ?? "–" }).map(Page.escaped) })
         }
-        let differing = names.filter { !shared.contains($0) }
-        var text = differing.isEmpty ? "" : table(differing, sides, heads: sides.map(\.name))
-        if !shared.isEmpty { text += folded("Settings of all sides", table(shared, [sides[0]], heads: ["value"])) }
-        return text
+        let others = Set(sides.flatMap(\.settings.keys)).subtracting(notable).sorted()
+        return (notable.isEmpty ? "" : table(notable)) + (others.isEmpty ? "" : folded("Other settings", table(others)))
     }
 
     private static func table(_ checks: [Check]) -> String {

@@ -1,5 +1,7 @@
-// The sides of a comparison: one build with different option values, or two builds.
+// The sides of a comparison: a build of LoadGen, and the options that it gets.
+import LabKit
 import LoadCore
+import UserInput
 
 /// An option whose values can be compared. The raw value is its name on the command line.
 package enum ComparedOption: String, CaseIterable, Codable, Sendable {
@@ -15,21 +17,57 @@ package enum ComparedOption: String, CaseIterable, Codable, Sendable {
         case .security: "off"
         }
     }
+
+    /// The value that the servers of a run reported.
+    func value(in identity: RunIdentity) -> String {
+        switch self {
+        case .io: identity.backend
+        case .allocator: identity.allocator
+        case .engine: identity.engine
+        case .transport: identity.transport
+        case .security: identity.security ?? standard
+        }
+    }
 }
 
 package struct ComparisonSide: Hashable, Sendable {
     package var name: String
     /// Its LoadGen, with a Server in the same folder.
     package var executable: String
-    /// The options that this side sets explicitly.
+    /// The values that a preset gives this side. Each run must prove that it used them.
     var changed: [ComparedOption: String] = [:]
+    /// Further options of `LoadGen run`, in the form of ``RunWords/options``.
+    var options: [String] = []
 
     package func position(_ of: ComparedOption) -> String { changed[of] ?? of.standard }
 }
 
-/// The subject of a comparison. `peers` has its own command; `LoadGen compare` runs all others.
+extension ComparisonSide {
+    private static let label: String = "name="
+
+    /// Parses the values of `--side`. A side without a label is named by its options.
+    static func parse(_ texts: [String], executable: String) throws(LoadGenError) -> [ComparisonSide] {
+        var sides: [ComparisonSide] = []
+        for text in texts {
+            let words = try ShellWords.split(text, of: "--side")
+            let sorted = try RunWords(words)
+            if let stray = sorted.operands.first(where: { !$0.hasPrefix(label) || $0 == label }) {
+                throw .usage(
+                    "--side \(TypedValue.quoted(text)): \(TypedValue.quoted(stray)) is not an option; write options "
+                        + "such as '--io uring', and name=WORD for a label")
+            }
+            let typed = words.isEmpty ? "defaults" : words.joined(separator: " ")
+            var name = sorted.operands.last.map { String($0.dropFirst(label.count)) } ?? typed
+            while sides.contains(where: { $0.name == name }) { name += " again" }
+            sides.append(ComparisonSide(name: name, executable: executable, options: sorted.options))
+        }
+        return sides
+    }
+}
+
+/// The subject of a comparison: the user's own sides (`run`), or a preset.
 package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
-    case backends, allocators, engines, transports, security, matrix, commits, runs, aa, peers
+    case run, backends, allocators, engines, transports, security, matrix, keys, commits, runs, aa, peers, kafka
 
     /// The options that differ between the sides. Measurements that depend on none of them are skipped.
     package var runtimeOptions: Set<ComparedOption> {
@@ -41,7 +79,7 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .security: [.security]
         case .matrix: [.io, .allocator]
         case .commits, .aa: Set(ComparedOption.allCases)
-        case .runs, .peers: []
+        case .run, .keys, .runs, .peers, .kafka: []
         }
     }
 
@@ -64,7 +102,9 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
                 }
             }
         case .aa: return ["A", "A again"].map { ComparisonSide(name: $0, executable: executable) }
-        case .commits, .runs, .peers: return []
+        // Each of its measurements varies this side in a way of its own.
+        case .keys: return [ComparisonSide(name: "", executable: executable)]
+        case .run, .commits, .runs, .peers, .kafka: return []
         }
     }
 }

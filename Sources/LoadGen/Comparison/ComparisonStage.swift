@@ -1,48 +1,70 @@
 // Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
 import Foundation
+import LabCluster
 import LabKit
 package import LoadCore
 
 package enum ComparisonStage {
     /// Must be called on the main thread, which starts the measurements.
     package static func run(_ command: CompareCommand, arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        try command.check()
         if command.kind == .runs {
             let seed = command.options.anySeed
-            let runs = try StoredRuns(command.sides, results: command.options.results)
+            let runs = try StoredRuns(command.words, results: command.options.results)
             var result = emptyResult(.runs, seed: seed, quick: false)
             result.isInterleaved = false
             result.notes = runs.notes
             result.rows = runs.rows(seed: seed)
             return try finish(result, options: command.options)
         }
-        let measurements = try command.measurements()
+        var measurements = try command.measurements()
         let sides = try sides(command, arguments: arguments)
         var notes: [String] = []
         if command.isTour {
-            notes.append(
-                "--quick measures the disk and the log only. Leave it out for stores and whole servers, or add "
-                    + "--rows server.")
+            notes.append("--quick measures only the main rows. Leave it out for all, or choose others with --rows.")
         }
-        let works = measurements.map { $0.work(sides, command.options.quick ? .quick : .full) }
+        let isOwnBuild = command.kind != .commits && command.options.loadgen == nil
+        if !isOwnBuild, !Set(sides.map(\.executable)).allSatisfy(givesSamples) {
+            guard command.kind != .run else {
+                throw .usage("that LoadGen is too old for compare run; measure its server with --side '--server PATH'")
+            }
+            measurements = Measurement.forOlderBuild(measurements)
+        }
+        let works = try works(measurements, on: sides, command.options.quick ? .quick : .full)
         let result = try measure(
             works, kind: command.kind, options: command.options, arguments: arguments, notes: notes)
         return try finish(result, options: command.options)
+    }
+
+    /// Refuses wrong sides before anything is measured.
+    static func works(
+        _ measurements: [Measurement], on sides: [ComparisonSide], _ size: MeasurementSize
+    ) throws(LoadGenError) -> [ComparedWork] {
+        var works: [ComparedWork] = []
+        for measurement in measurements { works.append(try measurement.work(sides, size)) }
+        if let first = works.first, works.allSatisfy({ $0.untouchedReason != nil }) {
+            throw .usage("\(first.name) is not measured (\(first.untouchedReason ?? "")); choose other --rows")
+        }
+        return works
+    }
+
+    /// Whether this LoadGen has the workloads and options that ``SampledWorkload`` uses.
+    private static func givesSamples(_ executable: String) -> Bool {
+        ChildRun.ask(executable, ["run", "ingest", "--check-only", "--debug-ok"])?.status == 0
     }
 
     private static func sides(
         _ command: CompareCommand, arguments: [String]
     ) throws(LoadGenError) -> [ComparisonSide] {
         guard command.kind == .commits else {
-            if let loadgen = command.options.loadgen { return command.kind.sides(executable: loadgen) }
-            try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: command.options.debugOk)
-            return command.kind.sides(executable: try executable())
+            let loadgen = try loadgen(command.options, arguments: arguments)
+            guard command.kind == .run else { return command.kind.sides(executable: loadgen) }
+            return try ComparisonSide.parse(command.sides, executable: loadgen)
         }
         guard let checkout = PackageCheckout.containing(executable: try executable())?.folder else {
             throw .usage("commits are built from the checkout that LoadGen was built in, and there is none")
         }
         var builds: [CommitBuild] = []
-        for word in command.sides { builds.append(try CommitBuild(word, checkout: checkout)) }
+        for word in command.words { builds.append(try CommitBuild(word, checkout: checkout)) }
         let data = URL(fileURLWithPath: command.options.folder).path
         var sides: [ComparisonSide] = []
         for build in builds {
@@ -50,6 +72,13 @@ package enum ComparisonStage {
                 ComparisonSide(name: build.name, executable: try build.build(checkout: checkout, data: data)))
         }
         return sides
+    }
+
+    /// The LoadGen that takes the samples. A debug build first replaces itself by the release build.
+    static func loadgen(_ options: BlockOptions, arguments: [String]) throws(LoadGenError) -> String {
+        if let named = options.loadgen { return named }
+        try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: options.debugOk)
+        return try executable()
     }
 
     package static func executable() throws(LoadGenError) -> String {

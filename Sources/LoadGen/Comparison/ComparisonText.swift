@@ -36,13 +36,16 @@ enum ComparisonText {
 
     /// The command line, quoted for a shell.
     static func command(_ result: ComparisonReport) -> String? {
-        result.command.map { arguments in
-            let words = arguments.map { word in
-                let isPlain = !word.isEmpty && word.allSatisfy { $0.isLetter || $0.isNumber || "-_=.,:/%".contains($0) }
-                return isPlain ? word : "'\(word.replacing("'", with: "'\\''"))'"
-            }
-            return (["LoadGen"] + words).joined(separator: " ")
+        result.command.map { shellLine(["LoadGen"] + $0) }
+    }
+
+    /// Joins words so that a shell splits them again.
+    static func shellLine(_ words: [String]) -> String {
+        let quoted = words.map { word in
+            let isPlain = !word.isEmpty && word.allSatisfy { $0.isLetter || $0.isNumber || "-_=.,:/%".contains($0) }
+            return isPlain ? word : "'\(word.replacing("'", with: "'\\''"))'"
         }
+        return quoted.joined(separator: " ")
     }
 
     /// What a reader must know before the table. The conclusion itself says if a comparison is not valid.
@@ -81,8 +84,10 @@ enum ComparisonText {
         let failed = result.failedChecks.map { check in
             "- \(check.voidsRun || check.isAboutData ? "Failed" : "Warning") \(check.check): \(check.detail)"
         }
-        let settings = (result.sides ?? []).filter { !$0.settings.isEmpty }.map { side in
-            "- \(side.name): " + side.settings.map { "\($0)=\($1)" }.sorted().joined(separator: ", ")
+        let notable = result.notableSettings
+        let settings = (result.sides ?? []).compactMap { side -> String? in
+            let values = notable.compactMap { name in side.settings[name].map { "\(name): \($0)" } }
+            return values.isEmpty ? nil : "- \(side.name) ran with " + values.joined(separator: ", ")
         }
         var parts = [
             "# Compared: \(result.sidesText)", command(result).map { "    " + $0 } ?? "", surroundings(result),

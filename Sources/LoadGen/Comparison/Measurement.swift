@@ -27,16 +27,26 @@ package enum Quantity: String, Codable, Sendable {
 package struct MeasurementSize: Hashable, Sendable {
     var diskSeconds = 2.0
     var serverSeconds = 3.0
+    var warmupSeconds = 1.0
+    var skipListSeconds = 1.0
+    /// The faults of one sample of failover.
+    var trials = 3
     var fileBytes = 512 << 20
     /// Scales the number of keys in each store.
     var keyShare = 1.0
+    var isQuick = false
 
     package static let full = MeasurementSize()
-    package static let quick = MeasurementSize(diskSeconds: 0.5, serverSeconds: 1, fileBytes: 128 << 20, keyShare: 0.25)
+    package static let quick = MeasurementSize(
+        diskSeconds: 0.5, serverSeconds: 1, warmupSeconds: 0.3, skipListSeconds: 0.2, trials: 1, fileBytes: 128 << 20,
+        keyShare: 0.25, isQuick: true)
 }
 
 package struct Measurement: Sendable {
     enum Work: Sendable {
+        case workload(SampledWorkload)
+        /// Nothing is run, for this reason.
+        case untouched(String)
         /// `LoadGen disk`.
         case disk([String])
         /// `LoadGen storage`: verbs in their order, and which of them are counted.
@@ -50,19 +60,23 @@ package struct Measurement: Sendable {
 
     package let name: String
     let work: Work
+    /// Its own sides, as options on top of the preset's one side; empty if it takes the preset's sides.
+    var variants: [(name: String, options: [String])] = []
 
     /// The options that can affect the figures.
     var depends: Set<ComparedOption> {
         switch work {
         case .disk: [.io]
         case .storage: [.io, .allocator, .engine]
-        case .server: Set(ComparedOption.allCases)
+        case .server, .workload, .untouched: Set(ComparedOption.allCases)
         }
     }
 
     /// The result rows, in the order of `figures`.
     package var rows: [(name: String, quantity: Quantity)] {
         switch work {
+        case .workload(let workload): workload.rows.map { ($0.name, $0.figure.quantity) }
+        case .untouched: []
         case .disk: [(name, .rate)]
         case .storage(let verbs, let counted, _, _):
             verbs.filter(counted.contains).map { ("\(name) \($0)", .rate) } + [("\(name) peak memory", .memory)]
@@ -70,15 +84,41 @@ package struct Measurement: Sendable {
         }
     }
 
+    func sides(of preset: [ComparisonSide]) -> [ComparisonSide] {
+        guard !variants.isEmpty, let only = preset.first else { return preset }
+        return variants.map { ComparisonSide(name: $0.name, executable: only.executable, options: $0.options) }
+    }
+
     /// The measurement on each of these sides.
-    func work(_ sides: [ComparisonSide], _ size: MeasurementSize) -> ComparedWork {
-        ComparedWork(name: name, sides: sides.map(\.name), rows: rows) {
-            index, folder, seed throws(LoadGenError) in
-            let side = sides[index]
-            let output = try ChildRun.run(
-                side.executable, arguments(side, size, folder: folder, seed: seed), log: folder + ".log")
-            return try figures(side, output: output, folder: folder)
+    /// - Throws: `usage` if a side refuses its options.
+    func work(_ preset: [ComparisonSide], _ size: MeasurementSize) throws(LoadGenError) -> ComparedWork {
+        let sides = sides(of: preset)
+        switch work {
+        case .untouched(let reason):
+            return .untouched(name, reason: reason)
+        case .workload(let workload):
+            for side in sides { try workload.check(side, size) }
+            return workload.work(name, sides, size)
+        case .disk, .storage, .server:
+            return ComparedWork(name: name, sides: sides.map(\.name), rows: ComparedRow.marked(rows)) {
+                index, folder, seed throws(LoadGenError) in
+                try measure(sides[index], size, folder: folder, seed: seed)
+            }
         }
+    }
+
+    private func measure(
+        _ side: ComparisonSide, _ size: MeasurementSize, folder: String, seed: UInt64
+    ) throws(LoadGenError) -> SideOutcome {
+        let line = arguments(side, size, folder: folder, seed: seed)
+        let output = try ChildRun.run(side.executable, line, log: folder + ".log")
+        var outcome = SideOutcome(figures: try figures(side, output: output, folder: folder))
+        if case .server = work {
+            let report = try Self.report(below: folder)
+            outcome.checks = report.checks
+            outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)
+        }
+        return outcome
     }
 
     /// LoadGen's command line.
@@ -90,6 +130,8 @@ package struct Measurement: Sendable {
             runtimeOptions.map { "--\($0.rawValue)=\(side.position($0))" }
         }
         switch work {
+        case .workload(let workload): return workload.arguments(side, size)
+        case .untouched: return []
         case .disk(let options):
             return ["disk"] + options + positions([.io]) + [
                 "--seconds=\(size.diskSeconds)", "--seed=\(seed)", "--file-size=\(size.fileBytes)",
@@ -114,6 +156,8 @@ package struct Measurement: Sendable {
     package func figures(_ side: ComparisonSide, output: String, folder: String) throws(LoadGenError) -> [Double] {
         let figures: [Double?]
         switch work {
+        case .workload, .untouched:
+            figures = []
         case .disk:
             try check(output.contains("io=\(side.position(.io)) "), ran: output.suffix(300), side)
             figures = [Self.rates(in: output).first?.rate]
@@ -125,8 +169,7 @@ package struct Measurement: Sendable {
             figures = verbs.filter(counted.contains).map { rates[$0] } + [Self.peakMemory(in: output)]
         case .server(_, let scenarios):
             let report = try Self.report(below: folder)
-            let ran = report.identity
-            let positions = [ran.backend, ran.allocator, ran.engine, ran.transport, ran.security ?? "off"]
+            let positions = ComparedOption.allCases.map { $0.value(in: report.identity) }
             try check(
                 positions == ComparedOption.allCases.map(side.position), ran: positions.joined(separator: " "), side)
             figures = scenarios.map { name in
@@ -165,7 +208,7 @@ package struct Measurement: Sendable {
         }.max()
     }
 
-    private static func report(below folder: String) throws(LoadGenError) -> RunReport {
+    static func report(below folder: String) throws(LoadGenError) -> RunReport {
         let runs = (try? FileManager.default.contentsOfDirectory(atPath: folder + "/runs")) ?? []
         guard runs.count == 1 else { throw .failed("no result was written") }
         return try StoredRun.read(folder + "/runs/" + runs[0])

@@ -1,5 +1,5 @@
-// `LoadGen peers`: compares Strata with well-known systems. The command line is validated before anything is built or
-// started.
+// `LoadGen compare peers`, also known as `LoadGen peers`: compares Strata with well-known systems. The command line is
+// validated before anything is built or started.
 package import ArgumentParser
 import CommandOptions
 import Foundation
@@ -13,14 +13,16 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(
         commandName: "peers",
         abstract: "Measures Strata and other systems in turn on this machine, with the same durability.",
+        usage: "\(ProgramName.loadGen) compare peers <suite> [<options>]",
         discussion: """
             storage: the engine against RocksDB · io: the disk backends against fio · kv: Redis and etcd · \
             etcd: both over etcd's API · log: Redis Streams and NATS JetStream · all: these five · \
             generator: LoadGen against redis-benchmark, wrk and h2load.
 
-            Every pair runs in random blocks, the peer twice in each, and the ratio is Strata by the peer. \
+            Every pair runs in random blocks, and the ratio is Strata by the peer. \
             Docs/Comparing.md says how to read the result.
-            """)
+            """,
+        shouldDisplay: false)
 
     enum Suite: String, ExpressibleByArgument, CaseIterable {
         case storage, io, kv, etcd, log, all, generator

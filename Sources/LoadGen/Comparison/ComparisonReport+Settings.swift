@@ -1,0 +1,60 @@
+// What the sides of a comparison ran with, and how to give a repetition the same. A result never holds a secret.
+import Foundation
+import LabKit
+import LoadCore
+
+extension ComparisonReport.Side {
+    /// The beginning of the servers' environment variables.
+    fileprivate static let prefix: String = "STRATA_"
+    private static let fileVariable: String = "STRATA_CONFIG"
+
+    /// Every setting of the run's servers. One that came from the environment also stands under its variable.
+    static func settings(of report: RunReport, options: [String]) -> [String: String] {
+        var settings = ["options": options.isEmpty ? "none" : ComparisonText.shellLine(options)]
+        settings["nodes"] = String(report.nodes)
+        settings["build"] = report.servers.map { $0.version + ($0.commit.isEmpty ? "" : " (\($0.commit))") }
+        for setting in report.serverSettings ?? [] {
+            settings[setting.name] = setting.value
+            if setting.source == .environment { settings[setting.variable] = setting.value }
+        }
+        if report.serverSettings != nil { settings[fileVariable] = ProcessInfo.processInfo.environment[fileVariable] }
+        // What the servers report counts: it has the backend that `auto` chose.
+        for option in ComparedOption.allCases { settings[option.rawValue] = option.value(in: report.identity) }
+        return settings
+    }
+}
+
+extension ComparisonReport {
+    /// The names of the settings in which the sides differ, or that the command line does not show.
+    var notableSettings: [String] {
+        let all = (sides ?? []).map(\.settings)
+        return Set(all.flatMap(\.keys)).sorted().filter { name in
+            name.hasPrefix(Side.prefix) || Set(all.compactMap { $0[name] }).count > 1
+        }
+    }
+
+    /// LoadGen's arguments that repeat this comparison with its seed; nil if they were not recorded.
+    package var repeatingArguments: [String]? {
+        guard let command else { return nil }
+        return command.contains { $0 == "--seed" || $0.hasPrefix("--seed=") }
+            ? command : command + ["--seed", "\(seed)"]
+    }
+
+    /// The arguments of `env` that give the servers the variables that they had, and no others.
+    package func changes(to environment: [String: String]) -> [String] {
+        let settings = (sides ?? []).reduce(into: [String: String]()) { $0.merge($1.settings) { first, _ in first } }
+        guard !settings.isEmpty else { return [] }
+        let inherited = settings.filter { $0.key.hasPrefix(Side.prefix) }
+        // Other variables may be credentials for running servers.
+        let variables = (settings.keys + ["config"]).map { ServerSetting(name: $0, value: nil, source: .flag).variable }
+        let others = Set(variables).filter { environment[$0] != nil && inherited[$0] == nil }
+        return others.sorted().flatMap { ["-u", $0] } + inherited.map { "\($0)=\($1)" }.sorted()
+    }
+
+    /// Finds a stored comparison by its id, its folder or its JSON file; nil if the word names none.
+    package static func stored(_ word: String, results: String) -> ComparisonReport? {
+        let folders = [word, "\(results)/compare/\(word)", "\(results)/peers/\(word)"]
+        let files = [word] + folders.flatMap { [$0 + "/result.json", $0 + "/peers.json"] }
+        return files.lazy.compactMap { (try? StoredRun.text(of: $0)).flatMap { decoded(Data($0.utf8)) } }.first
+    }
+}

@@ -1,0 +1,64 @@
+// The figures that a comparison takes from the report of one run.
+import LabKit
+
+enum RunFigure: Sendable {
+    // Of the run's first scenario. Processor time and memory are those of all servers together.
+    case rate, p99, p999, meanLatency, processor, residentMemory, anonymousMemory
+    /// The median time without an acknowledged write around a fault.
+    case gap
+    // Of a memtable in the process of LoadGen.
+    case memtablePuts, memtableGets, memtableFree, memtableMemory
+
+    var quantity: Quantity {
+        switch self {
+        case .rate, .memtablePuts, .memtableGets: .rate
+        case .p99, .p999, .meanLatency, .gap, .memtableFree: .latency
+        case .processor: .cost
+        case .residentMemory, .anonymousMemory, .memtableMemory: .memory
+        }
+    }
+
+    /// In the unit of ``quantity``; nil if the run does not have it.
+    func value(in report: RunReport) -> Double? {
+        func scenario(_ name: String) -> ScenarioResult? { report.scenarios.first { $0.scenario == name } }
+        func mebibytes(_ bytes: UInt64?) -> Double? { bytes.map { Double($0) / 1_048_576 } }
+        let (cost, latency) = (report.scenarios.first?.cost, Self.latency(in: report))
+        switch self {
+        case .rate: return report.scenarios.first?.operationsPerSecond
+        case .p99: return Self.milliseconds(at: 0.99, of: latency)
+        case .p999: return Self.milliseconds(at: 0.999, of: latency)
+        case .meanLatency: return latency.map { $0.mean * 1000 }
+        case .processor: return cost?.cpuSeconds.map { $0 * 1e6 }
+        case .residentMemory: return mebibytes(cost?.memory?.residentBytes)
+        case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)
+        case .gap: return report.failover.flatMap { Sample($0.trials.map { $0.gapSeconds * 1000 }).median }
+        case .memtablePuts: return scenario("skiplist_hash_put_random")?.operationsPerSecond
+        case .memtableGets: return scenario("skiplist_hash_get_random")?.operationsPerSecond
+        case .memtableFree: return scenario("skiplist_free")?.service.map { $0.mean * 1000 }
+        case .memtableMemory: return mebibytes(scenario("skiplist_free")?.residentBytes)
+        }
+    }
+
+    /// A warning if few latencies lie beyond this percentile; nil for a figure that needs no such check.
+    func check(in report: RunReport) -> Check? {
+        guard self == .p99, let latency = Self.latency(in: report) else { return nil }
+        return Check(
+            "enough_latencies", passed: latency.value(at: 0.99) != nil,
+            detail: "a p99 rests on \(latency.count) values; a longer --duration makes it steadier", voidsRun: false)
+    }
+
+    /// A paced load counts from the moment at which an operation was due.
+    private static func latency(in report: RunReport) -> LatencySummary? {
+        report.scenarios.first.flatMap { $0.response ?? $0.service }
+    }
+
+    /// A run prints no percentile with fewer than ten values beyond it. A comparison takes it anyway, because leaving
+    /// out the slow runs would favour the slow side.
+    private static func milliseconds(at quantile: Double, of latency: LatencySummary?) -> Double? {
+        if let seconds = latency?.value(at: quantile) { return seconds * 1000 }
+        guard let encoded = latency?.histogram, let histogram = try? LatencyHistogram(encoded: encoded) else {
+            return nil
+        }
+        return Double(histogram.value(at: quantile)) / 1e6
+    }
+}

@@ -1,0 +1,57 @@
+// Sorts the words of a side, or of `compare run`, into options of `LoadGen run` and flags of the servers. It knows only
+// the names. `run` and the server judge the values.
+import ArgumentParser
+import CommandOptions
+import LabScenarios
+import LoadCore
+
+struct RunWords {
+    private struct Run: ParsableCommand {
+        @OptionGroup var workload: WorkloadOptions
+        @OptionGroup var options: LabOptions
+    }
+
+    static let declared: DeclaredCommand = DeclaredCommand(Run.self)
+    /// Options of `run` that a comparison sets itself, or that would leave it without a sample.
+    private static let reserved: Set<String> = [
+        "sample", "check-only", "dry-run", "seed", "results", "json", "no-write", "keep-data", "strict", "meet",
+    ]
+
+    /// The words that are neither an option nor its value.
+    private(set) var operands: [String] = []
+    /// One word for each option, such as `--clients=8`. The servers' flags are inside of `--server-options`.
+    private(set) var options: [String] = []
+
+    init(_ words: [String]) throws(LoadGenError) {
+        let (optionNames, flagNames) = (Self.declared.optionNames, Self.declared.flagNames)
+        var serverWords: [String] = []
+        var rest = words[...]
+        while let word = rest.popFirst() {
+            guard word.hasPrefix("-") else {
+                operands.append(word)
+                continue
+            }
+            let body = word.drop { $0 == "-" }
+            let name = String(body.prefix { $0 != "=" })
+            let lacksValue = name.count == body.count
+            guard !Self.reserved.contains(name) else {
+                throw .usage("--\(name) is not for the runs of a comparison: leave it out")
+            }
+            if optionNames.contains(name), lacksValue {
+                guard let value = rest.popFirst() else { throw .usage("--\(name) needs a value") }
+                options.append("--\(name)=\(value)")
+            } else if optionNames.contains(name) || flagNames.contains(name) {
+                options.append("--" + body)
+            } else {
+                serverWords.append(word)
+                if lacksValue, rest.first?.hasPrefix("-") == false { serverWords.append(rest.removeFirst()) }
+            }
+        }
+        if !serverWords.isEmpty { options.append("--server-options=" + ComparisonText.shellLine(serverWords)) }
+    }
+
+    /// The value that an option has in words of the form of ``options``. The last one counts, as in `run`.
+    static func value(of name: String, in options: [String]) -> String? {
+        options.last { $0.hasPrefix("--\(name)=") }.map { String($0.dropFirst(name.count + 3)) }
+    }
+}

@@ -1,0 +1,114 @@
+// The sides of `compare run`: their words, the command line of a sample, and what is taken from its report.
+import ArgumentParser
+import CommandOptions
+import Foundation
+import LabKit
+import SuiteTraits
+import Testing
+
+@testable import LabComparison
+@testable import LoadCore
+@testable import LoadGenCommands
+
+private func sides(_ texts: String...) throws -> [ComparisonSide] { try ComparisonSide.parse(texts, executable: "") }
+
+/// A run of kv_write with the latencies 1 ms … 200 ms.
+private func report() -> RunReport {
+    let identity = RunIdentity(
+        host: "h", backend: "posix", allocator: "arena", durability: "", topology: "", engine: "lsm", transport: "tcp")
+    var report = RunReport(
+        run: "", suite: "run", name: nil, command: [], started: .now(), seed: 1, nodes: 3, identity: identity,
+        environment: .captureMachine(dataFolder: "/"))
+    var result = ScenarioResult(
+        scenario: "kv_write", operation: "put", title: "", loop: .closed, clients: 1, windowSeconds: 1,
+        counts: OperationCounts(ok: 200), operationsPerSecond: 200, payloadBytesPerSecond: 1)
+    var latencies = LatencyHistogram()
+    for milliseconds in UInt64(1)...200 { latencies.record(milliseconds * 1_000_000) }
+    result.service = LatencySummary(latencies)
+    let counters = [0, 0.01].map { ServerCounters(startSeconds: 1, cpuSeconds: $0, deviceBytes: nil, syncs: nil) }
+    result.cost = OperationCost(from: [counters[0]], to: [counters[1]], operations: 200)
+    report.scenarios = [result]
+    report.serverSettings = [
+        ServerSetting(name: "compression", value: "zstd", source: .environment),
+        ServerSetting(name: "store.memory", value: "1", source: .standard),
+    ]
+    return report
+}
+
+@Suite(.shared) struct SideTests {
+    @Test func aSideKnowsEveryOptionOfRun() {
+        let run = DeclaredCommand(RunCommand.self)
+        #expect(RunWords.declared.optionNames == run.optionNames)
+        #expect(RunWords.declared.flagNames.isSuperset(of: run.flagNames.subtracting(["version"])))
+    }
+
+    @Test func flagsThatRunDoesNotKnowGoToTheServers() throws {
+        let found = try sides("", "--io uring --history on -nodes=1 --audit-file 'a b'", "name=old --server /s", "")
+        #expect(found.map(\.name).filter { !$0.hasPrefix("--io uring") } == ["defaults", "old", "defaults again"])
+        #expect(found[1].options == ["--io=uring", "--nodes=1", "--server-options=--history on --audit-file 'a b'"])
+        #expect(found[2].options == ["--server=/s"])
+        let both = try sides("--server-options '--compression zstd'")
+        #expect(both[0].options == ["--server-options=--compression zstd"])
+    }
+
+    @Test(arguments: ["uring", "--io", "--seed 3", "--sample=x", "name=", "--io 'uring"])
+    func aWrongSideIsRefused(text: String) {
+        #expect(throws: LoadGenError.self) { try sides(text) }
+    }
+
+    @Test func aSampleHasTheWorkloadsOptionsAndThenItsSides() throws {
+        let command = try CompareCommand.parse([
+            "run", "kv-a", "--clients", "8", "--side", "", "--quick", "--side", "--clients 16 --duration=2",
+            "--server-options", "--threads 2",
+        ])
+        try command.check()
+        let side = try ComparisonSide.parse(command.sides, executable: "")[1]
+        #expect(
+            try command.measurements()[0].arguments(side, .quick, folder: "", seed: 1) == [
+                "run", "kv_a", "--warmup=0.3", "--clients=8", "--server-options=--threads 2", "--clients=16",
+                "--duration=2", "--debug-ok", "--quick",
+            ])
+        for words in [[], ["kv_a", "uring"]] {
+            #expect(throws: LoadGenError.self) { try SampledWorkload(typed: words, sides: []) }
+        }
+    }
+
+    @Test(arguments: [
+        ("kv_a", "kv_a"), ("kv_a --rate 1k", "kv_a p99"), ("deliver", "deliver p99"), ("failover", "failover"),
+    ])
+    func aPacedLoadIsJudgedByItsLatency(line: String, primary: String) throws {
+        let sides = try sides("", "")
+        let workload = try SampledWorkload(typed: line.split(separator: " ").map(String.init), sides: sides)
+        #expect(workload.work("", sides, .quick).rows.filter(\.isPrimary).map(\.name) == [primary])
+    }
+
+    @Test func aReportGivesFiguresChecksAndSettings() throws {
+        var (run, side) = (report(), try sides("--slow-down 20")[0])
+        let outcome = try SampledWorkload("kv_write", isPaced: true).outcome(of: run, on: side)
+        #expect(outcome.figures.map { $0?.rounded() } == [198, 200, 50])
+        #expect(outcome.checks.contains { $0.check == "enough_latencies" && !$0.passed && !$0.voidsRun })
+        #expect(outcome.settings["options"] == "--slow-down=20" && outcome.settings["store.memory"] == "1")
+
+        side.changed = [.io: "uring"]
+        #expect(throws: LoadGenError.self) { try SampledWorkload("kv_write").outcome(of: run, on: side) }
+        side.changed = [:]
+        run.state = .failed
+        #expect(throws: LoadGenError.self) { try SampledWorkload("kv_write").outcome(of: run, on: side) }
+        run.checks = [Check("kv_write_values", passed: false, detail: "", isAboutData: true)]
+        #expect(try SampledWorkload("kv_write").outcome(of: run, on: side).checks == run.checks)
+    }
+
+    @Test func aComparisonIsRepeatedWithItsSeedAndItsVariables() throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString).path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var result = SimulatedMachine(seed: 9).compare([], .blocks(3))
+        result.command = ["compare", "aa"]
+        result.sides = [.init(name: "A", settings: ComparisonReport.Side.settings(of: report(), options: []))]
+        _ = try result.write(results: folder)
+        let stored = try #require(ComparisonReport.stored(result.id, results: folder))
+        #expect(stored.repeatingArguments == ["compare", "aa", "--seed", "9"])
+        let here = ["STRATA_STORE_MEMORY": "2", "STRATA_COMPRESSION": "lz4", "STRATA_TOKEN": "t"]
+        #expect(stored.changes(to: here) == ["-u", "STRATA_STORE_MEMORY", "STRATA_COMPRESSION=zstd"])
+        #expect(ComparisonReport.stored("another", results: folder) == nil)
+    }
+}
