@@ -85,7 +85,17 @@ extension ComparisonReport {
         if differing.count > parts.count {
             parts.append("the table has \(NumberText.counted(differing.count - parts.count, "more side"))")
         }
-        return parts.joined(separator: "; ") + "."
+        return (parts + [unproven].compactMap(\.self)).joined(separator: "; ") + "."
+    }
+
+    /// Names the sides without a proven difference, which a reader would otherwise miss.
+    private var unproven: String? {
+        let names = pairs.filter { !$0.rows.contains(where: \.differs) }.map { pair in
+            pair.side + (baselineNames.count == 1 ? "" : " against \(pair.baseline)")
+        }
+        guard !names.isEmpty else { return nil }
+        let listed = names.count > Self.namedPairsMax ? "\(names.count) other sides" : names.joined(separator: " and ")
+        return "no difference was found for \(listed)"
     }
 
     private var noDifference: String {

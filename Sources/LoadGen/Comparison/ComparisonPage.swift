@@ -6,7 +6,7 @@ import LabKit
 package enum ComparisonPage {
     private static let style = """
         <style>
-        .pair { display: grid; grid-template-columns: minmax(0, 1.3fr) minmax(0, 1fr) 15em 15em; gap: .2em 1.2em;
+        .pair { display: grid; grid-template-columns: minmax(0, 1.3fr) minmax(0, 1fr) 225px 225px; gap: 3px 18px;
           align-items: center; border-bottom: 1px solid var(--rule); padding: .35em 0; break-inside: avoid; }
         .pair svg { display: block; width: 100%; height: auto; } .pair b { display: block; font-weight: 600; }
         .pair.detail > :first-child { padding-left: 1em; } .pair.detail b { font-weight: 400; }

@@ -51,6 +51,11 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(conclusion(row("reads", .none, 2, 2, 2)).hasPrefix("There are too few blocks for a verdict."))
     }
 
+    @Test func aSideWithoutAProvenDifferenceIsNamed() {
+        let third = row("reads", .unclear, 0.9, 1, 1.1, side: "auto")
+        #expect(conclusion(win, third).contains("in “reads”; no difference was found for auto. Choose uring."))
+    }
+
     @Test func thePageShowsSamplesSettingsAndUntouchedRows() throws {
         let rows = [ComparedRow("a|<b>", .rate, isPrimary: true)]
         let work = ComparedWork(name: "a", sides: ["<x>", "y"], rows: rows) { side, _, _ throws(LoadGenError) in
