@@ -34,6 +34,8 @@ package struct Judgement: Hashable, Sendable {
 package struct VerdictRule: Sendable {
     /// How much a measurement needs more blocks, most urgent first.
     package enum Progress: Comparable, Sendable {
+        /// A primary row hints at a difference that is not proven yet.
+        case promising
         case undecided
         /// Its primary rows differ; more blocks would only narrow their intervals.
         case decided
@@ -48,6 +50,8 @@ package struct VerdictRule: Sendable {
     private static let earlySignificance = 0.005
     /// With fewer blocks, the noise is too often underestimated.
     private static let firstLook = 5
+    /// Below this p-value, a row hints at a difference.
+    private static let hintMax = 0.1
     /// Primary rows together weigh at least this many times as much as all others.
     private static let primaryLead = 4.0
     /// Without a requested precision, an interval is also narrow if it is within this share of the difference.
@@ -98,9 +102,11 @@ package struct VerdictRule: Sendable {
         guard !primary.isEmpty, primary.allSatisfy({ $0.blocks >= Self.firstLook }) else { return .undecided }
         // Holm's procedure can raise the level of any row up to `significance`.
         let claims = rows.filter { $0.pValue < Self.significance && $0.isOfInterest }
-        guard claims.allSatisfy(isProvenEarly) else { return .undecided }
+        let isPromising = primary.contains { $0.pValue < Self.hintMax && $0.isOfInterest && !isProvenEarly($0) }
+        let open: Progress = isPromising ? .promising : .undecided
+        guard claims.allSatisfy(isProvenEarly) else { return open }
         if primary.allSatisfy({ isNarrow($0, precision: precision) }) { return .narrow }
-        return primary.allSatisfy { isProvenEarly($0) || isNarrow($0, precision: precision) } ? .decided : .undecided
+        return primary.allSatisfy { isProvenEarly($0) || isNarrow($0, precision: precision) } ? .decided : open
     }
 
     /// The look after block n gets the share m / (n (n + 1)), where m is the first look. All shares add up to 1.

@@ -27,6 +27,11 @@ final class ComparisonRun {
 
         var isRunning: Bool { failure == nil && work.untouchedReason == nil }
 
+        /// The lowest runs next.
+        var turn: (Int, Int) {
+            (progress == .decided ? 1 : 0, figures.count * (progress == .promising ? 1 : ComparisonRun.promisingLead))
+        }
+
         /// Each row for each side but the baseline, from the blocks in which both have a figure.
         var rows: [ComparisonRow] {
             work.rows.enumerated().flatMap { index, row in
@@ -42,6 +47,10 @@ final class ComparisonRun {
             }
         }
     }
+
+    /// A measurement that hints at a difference gets up to this many times the blocks of the others. They prove the
+    /// difference or dissolve it, while more blocks elsewhere would only narrow an interval.
+    private static let promisingLead: Int = 3
 
     private let length: ComparisonLength
     private let seed: UInt64
@@ -93,12 +102,9 @@ final class ComparisonRun {
         result.judge()
     }
 
-    /// The measurement whose block is next: the most urgent one, and among those the one with the fewest blocks.
+    /// The measurement whose block is next. Decided ones wait for all others.
     private var next: Int? {
-        tallies.indices.filter { needsBlock(tallies[$0]) }.min { left, right in
-            (tallies[left].progress, tallies[left].figures.count)
-                < (tallies[right].progress, tallies[right].figures.count)
-        }
+        tallies.indices.filter { needsBlock(tallies[$0]) }.min { tallies[$0].turn < tallies[$1].turn }
     }
 
     private func needsBlock(_ tally: Tally) -> Bool {

@@ -78,6 +78,27 @@ final class SimulatedMachine: ComparisonMachine {
         }
     }
 
+    /// A measurement of a preset, with its real rows. Only side B has this ratio.
+    func work(_ measurement: LabComparison.Measurement, sides: Int, ratio: Double) -> ComparedWork {
+        let rows = measurement.rows.enumerated().map { ComparedRow($1.name, $1.quantity, isPrimary: $0 == 0) }
+        // With the start and the end of its processes.
+        let runSeconds: Double = ["skiplist": 1.0, "failover": 4.0][measurement.name] ?? 2
+        return ComparedWork(name: measurement.name, sides: Array(["A", "B", "C"].prefix(sides)), rows: rows) {
+            [self] side, _, _ throws(LoadGenError) in
+            seconds += runSeconds
+            let speed = (side == 1 ? ratio : 1) * (1 + 0.2 * sin(Double(block)))
+            return SideOutcome(
+                figures: rows.map { row in
+                    switch row.quantity {
+                    case .rate: 1000 * speed * scatter(0.1)
+                    case .latency: 5 / speed / scatter(0.3)
+                    case .memory: 60 / scatter(0.02)
+                    default: 40 / speed / scatter(0.1)
+                    }
+                })
+        }
+    }
+
     func compare(_ works: [ComparedWork], _ length: ComparisonLength) -> ComparisonReport {
         var result = ComparisonReport(
             id: "test", kind: .backends, started: "2026-11-21T10:15:02.118Z", environment: Self.environment, blocks: 1,
