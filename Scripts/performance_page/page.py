@@ -34,7 +34,7 @@ MEASURING: list[str] = [
     "Scripts/performance --publish backends DIR   # takes a section from a result folder that you already have\n"
     "```",
     "The script says how long it will take. The sections on other systems need "
-    "[those programs](Comparing.md#other-systems). It publishes only complete and [valid](Honesty.md) runs and "
+    "[those programs](Peers.md). It publishes only complete and [valid](Honesty.md) runs and "
     "comparisons. It repeats any other measurement, "
     "at most `--tries` times in all, and takes the first valid result, not the best. If none is valid, the section "
     "keeps its earlier results and the script exits with 1. Lost data is never retried: the script stops with 3.",
@@ -167,7 +167,7 @@ SECTIONS: dict[str, tuple[str, str, Callable[[list[Result]], list[str]]]] = {
         "etcd's API beside etcd",
         "`calls` has values of 256 bytes. In `watch`, 1,000 watchers follow the same keys: `paced` is the delay from a "
         "write to its events at 25 writes a second, and `events` is a burst of writes. `kubernetes` updates values of "
-        "2 KiB by compare-and-set, beside paged lists and 100 watchers. [Comparing.md](Comparing.md#over-etcds-api) "
+        "2 KiB by compare-and-set, beside paged lists and 100 watchers. [Peers.md](Peers.md#over-etcds-api) "
         "explains each row.", comparison),
     "peers-log": (
         "Topics beside other systems",

@@ -19,7 +19,7 @@ class Measurement:
 PLAN: tuple[Measurement, ...] = (
     Measurement("headline", "headline", "suite main --trials 10", 80),
     Measurement("restarts", "restarts", "failover --fault rolling-restart --trials 9", 30),
-    Measurement("backends", "backends", "compare backends --quick", 290),
+    Measurement("backends", "backends", "compare backends --quick", 245),
     Measurement("allocators", "allocators", "compare allocators --quick", 290),
     Measurement("engines", "engines", "compare engines --quick --rows =store", 80),
     Measurement("transports", "transports", "compare transports --quick", 290),
