@@ -10,17 +10,18 @@ import Testing
 @testable import Storage
 
 @Suite(.shared) struct MemTableIndexTests {
-    private func makeTables(_ capacity: Int = 4 << 20) throws -> (plain: MemTable, indexed: MemTable) {
-        let source = try PageSource(.system)
+    private func makeTables(_ allocator: AllocatorKind) throws -> (plain: MemTable, indexed: MemTable) {
+        let source = try PageSource(allocator)
         return (
-            try MemTable(capacity: capacity, source: source, seed: 1),
-            try MemTable(capacity: capacity, source: source, seed: 2, hasIndex: true)
+            try MemTable(capacity: 4 << 20, source: source, seed: 1),
+            try MemTable(capacity: 4 << 20, source: source, seed: 2, hasIndex: true)
         )
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64]) func agreesWithTheList(seed: UInt64) throws {
+    @Test(arguments: [1, 2, 3] as [UInt64], AllocatorKind.allCases)
+    func agreesWithTheList(seed: UInt64, allocator: AllocatorKind) throws {
         var random = SeededRandom(seed: seed)
-        let (plain, indexed) = try makeTables()
+        let (plain, indexed) = try makeTables(allocator)
         let last: UInt64 = 3000
         for sequence in 1...last {
             // Some keys get dozens of versions, others only one.
@@ -46,12 +47,13 @@ import Testing
         }
     }
 
-    @Test func theBudgetCountsIt() throws {
+    @Test(arguments: AllocatorKind.allCases)
+    func theBudgetCountsIt(allocator: AllocatorKind) throws {
         var options = LSMOptions()
         options.memtableBytes = 256 << 10
         options.memoryBudgetBytes = 8 << 20
         options.memtableHashIndex = true
-        options.allocator = .system
+        options.allocator = allocator
         let store = try LSMStore.open(
             directory: "data", fileSystem: SimulatedFileSystem(seed: 1), options: options)
         var index: UInt64 = 0
@@ -67,8 +69,9 @@ import Testing
         #expect(store.cache.capacityBytes == options.cacheBytes(pinned: 2 * sealed.table.indexBytes))
     }
 
-    @Test func growsWithoutLosingAKey() throws {
-        let (_, indexed) = try makeTables()
+    @Test(arguments: AllocatorKind.allCases)
+    func growsWithoutLosingAKey(allocator: AllocatorKind) throws {
+        let (_, indexed) = try makeTables(allocator)
         let count = MemTableIndex.slotsMin * 12
         for number in 0..<count {
             let fits = put(indexed, paddedKey(number), UInt64(number + 1), .put, [UInt8(number & 255)])
@@ -81,8 +84,9 @@ import Testing
         #expect(look(indexed, paddedKey(count), SkipList.sequenceMax) == .absent)
     }
 
-    @Test func collidingHashesEndInTheList() throws {
-        let source = try PageSource(.system)
+    @Test(arguments: AllocatorKind.allCases)
+    func collidingHashesEndInTheList(allocator: AllocatorKind) throws {
+        let source = try PageSource(allocator)
         let list = try SkipList(capacity: 1 << 20, source: source, seed: 1)
         let index = try MemTableIndex(memtableBytes: 1 << 16, source: source)
         for number in 0..<2000 {
@@ -96,14 +100,21 @@ import Testing
         let isOn = index.isOn
         #expect(!isOn)
         let answer = paddedKey(5).withUnsafeBytes { key -> Bool in
-            if case .unknown = index.find(key, hash: 77 << 32, in: list) { true } else { false }
+            let answer =
+                if let heap = list.heap {
+                    index.find(key, hash: 77 << 32, in: list, heap)
+                } else {
+                    index.find(key, hash: 77 << 32, in: list, InArena())
+                }
+            return if case .unknown = answer { true } else { false }
         }
         #expect(answer)
     }
 
     /// Readers look up published keys while the index doubles several times.
-    @Test func readersFindEverythingWhileItGrows() throws {
-        let shared = try SharedTable()
+    @Test(arguments: AllocatorKind.allCases)
+    func readersFindEverythingWhileItGrows(allocator: AllocatorKind) throws {
+        let shared = try SharedTable(allocator)
         let failures = Failures()
         let readers: [@Sendable () -> Void] = (0..<2).map { reader in
             { failures.check(shared.readUntilDone(seed: UInt64(reader)), "reader \(reader)") }
@@ -119,8 +130,8 @@ private final class SharedTable: Sendable {
     private let done = Atomic<Bool>(false)
     private let published = Atomic<Int>(0)
 
-    init() throws {
-        table = try MemTable(capacity: 8 << 20, source: PageSource(.arena), seed: 3, hasIndex: true)
+    init(_ allocator: AllocatorKind) throws {
+        table = try MemTable(capacity: 8 << 20, source: PageSource(allocator), seed: 3, hasIndex: true)
     }
 
     private static func key(_ number: Int) -> [UInt8] { paddedKey(number &* 7919 % 1_000_003) }

@@ -1,4 +1,4 @@
-// Tests the skip list against a sorted array, with concurrent readers, and with a full arena.
+// Tests the skip list against a sorted array, with concurrent readers, and when it is full, under every allocator.
 import Base
 import Memory
 import SuiteTraits
@@ -8,13 +8,14 @@ import Testing
 @testable import Storage
 
 @Suite(.shared) struct SkipListTests {
-    private func makeList(_ capacity: Int = 8 << 20, seed: UInt64 = 1) throws -> SkipList {
-        try SkipList(capacity: capacity, source: PageSource(.system), seed: seed)
+    private func makeList(_ allocator: AllocatorKind, capacity: Int = 8 << 20, seed: UInt64 = 1) throws -> SkipList {
+        try SkipList(capacity: capacity, source: PageSource(allocator), seed: seed)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64]) func agreesWithASortedArray(seed: UInt64) throws {
+    @Test(arguments: [1, 2, 3] as [UInt64], AllocatorKind.allCases)
+    func agreesWithASortedArray(seed: UInt64, allocator: AllocatorKind) throws {
         var random = SeededRandom(seed: seed)
-        let list = try makeList(seed: seed)
+        let list = try makeList(allocator, seed: seed)
         var model: [(key: [UInt8], sequence: UInt64, kind: OperationKind, value: [UInt8])] = []
         for sequence in 1...700 as ClosedRange<UInt64> {
             let key = random.key()
@@ -74,9 +75,10 @@ import Testing
     }
 
     /// Inserts sorted runs from random starting keys. Searches that start near the last insert must keep the order.
-    @Test(arguments: [1, 2] as [UInt64]) func nearKeysKeepTheOrder(seed: UInt64) throws {
+    @Test(arguments: [1, 2] as [UInt64], AllocatorKind.allCases)
+    func nearKeysKeepTheOrder(seed: UInt64, allocator: AllocatorKind) throws {
         var random = SeededRandom(seed: seed)
-        let list = try SkipList(capacity: 8 << 20, source: PageSource(.system), seed: seed)
+        let list = try SkipList(capacity: 8 << 20, source: PageSource(allocator), seed: seed)
         var model: Set<Int> = []
         var sequence: UInt64 = 0
         for _ in 0..<200 {
@@ -112,8 +114,9 @@ import Testing
         }
     }
 
-    @Test func hintsNeverChangeTheAnswer() throws {
-        let list = try makeList()
+    @Test(arguments: AllocatorKind.allCases)
+    func hintsNeverChangeTheAnswer(allocator: AllocatorKind) throws {
+        let list = try makeList(allocator)
         for number in 0..<1000 {
             let inserted = insertEntry(list, paddedKey(number * 2), UInt64(number + 1), .put, [1])
             try #require(inserted)
@@ -132,8 +135,9 @@ import Testing
 
     /// Inserts batches of scattered keys into a list large enough for interleaved searches. The keys vary in length,
     /// share prefixes and repeat, and a batch may exceed `approachMax`.
-    @Test(arguments: [1, 2, 3] as [UInt64]) func searchesSideBySideDecideNothing(seed: UInt64) throws {
-        let list = try SkipList(capacity: 16 << 20, source: PageSource(.system), seed: seed)
+    @Test(arguments: [1, 2, 3] as [UInt64], AllocatorKind.allCases)
+    func searchesSideBySideDecideNothing(seed: UInt64, allocator: AllocatorKind) throws {
+        let list = try SkipList(capacity: 16 << 20, source: PageSource(allocator), seed: seed)
         var random = SeededRandom(seed: seed)
         var model: [[UInt8]: UInt64] = [:]
         var sequence: UInt64 = 0
@@ -172,8 +176,9 @@ import Testing
         }
     }
 
-    @Test func aFullArenaRefusesAndStaysWhole() throws {
-        let list = try makeList(16 << 10)
+    @Test(arguments: AllocatorKind.allCases)
+    func aFullListRefusesAndStaysWhole(allocator: AllocatorKind) throws {
+        let list = try makeList(allocator, capacity: 16 << 10)
         var inserted = 0
         while insertEntry(list, paddedKey(inserted), UInt64(inserted + 1), .put, [UInt8](repeating: 1, count: 40)) {
             inserted += 1
@@ -188,8 +193,9 @@ import Testing
     }
 
     /// Readers walk and search while one thread inserts. They always see sorted keys and find every published key.
-    @Test func readersNeverSeeHalfANode() throws {
-        let shared = try SharedList()
+    @Test(arguments: AllocatorKind.allCases)
+    func readersNeverSeeHalfANode(allocator: AllocatorKind) throws {
+        let shared = try SharedList(allocator)
         let total = 5000
         let failures = Failures()
         let readers: [@Sendable () -> Void] = (0..<2).map { reader in
@@ -206,7 +212,9 @@ private final class SharedList: Sendable {
     let done = Atomic<Bool>(false)
     let published = Atomic<Int>(0)
 
-    init() throws { list = try SkipList(capacity: 16 << 20, source: PageSource(.arena), seed: 3) }
+    init(_ allocator: AllocatorKind) throws {
+        list = try SkipList(capacity: 16 << 20, source: PageSource(allocator), seed: 3)
+    }
 
     /// Number `n` goes to a scattered key; its value repeats the key.
     static func key(_ number: Int) -> [UInt8] { paddedKey(number &* 7919 % 1_000_003) }

@@ -1,13 +1,16 @@
-// The allocator is a runtime option, so that a benchmark can compare allocators in one build. Nothing outside this
-// module may depend on the choice.
+// The allocator is a runtime option, so that a benchmark can compare allocators in one build. The choice changes
+// speed and memory use, never an answer or a stored format.
 
-/// The allocator that serves the engine's large allocations.
+/// The allocator that serves the engine's memtables, indexes and cached blocks.
 public enum AllocatorKind: String, CaseIterable, Sendable, Hashable {
-    /// Own anonymous mappings. Those of 2 MiB and more are aligned to and advised for huge pages.
+    /// Own anonymous mappings. Those of 2 MiB and more are aligned to and advised for huge pages. A memtable's
+    /// entries share one ``Arena``.
     case arena
-    /// An explicit jemalloc arena (`mallocx`), apart from the process's `malloc`.
+    /// jemalloc (`mallocx`). Each entry of a memtable is an allocation of its own, through the thread's cache. Regions
+    /// and blocks come from an explicit jemalloc arena, apart from the process's `malloc`.
     case jemalloc
-    /// The C library's allocator, also where jemalloc is linked over `malloc`.
+    /// The C library's allocator, also where jemalloc is linked over `malloc`. Each entry of a memtable is an
+    /// allocation of its own.
     case system
 }
 

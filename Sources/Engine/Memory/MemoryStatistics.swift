@@ -1,5 +1,5 @@
-// Counts allocated memory by allocator and purpose, for `/metrics`. Only `PageSource` and `MemoryAllocation` update the
-// counters. No decision depends on them.
+// Counts allocated memory by allocator and purpose, for `/metrics`. Only `PageSource`, `MemoryAllocation` and
+// `EntryHeap` update the counters. No decision depends on them.
 internal import CJemalloc
 internal import Synchronization
 

@@ -1,5 +1,6 @@
 // Allocates and frees large regions, such as memtables and indexes. Small objects belong in an Arena built on one
-// region. It must never fall back to another allocator, because a measurement would then carry the wrong label.
+// region, or in an EntryHeap. It must never fall back to another allocator, because a measurement would then carry the
+// wrong label.
 internal import CEngine
 internal import CJemalloc
 internal import Glibc

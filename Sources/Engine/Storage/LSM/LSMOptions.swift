@@ -24,6 +24,8 @@ public struct LSMOptions: Sendable, Hashable {
     /// The compression of data blocks in new tables. Existing tables stay readable when it changes.
     public var compression = BlockCompression.none
     /// The allocator of memtables and cached blocks.
+    ///
+    /// With `arena` a memtable is one reservation. With the others each entry is an allocation of its own.
     public var allocator = AllocatorKind.arena
     /// The largest target size of the first used level below level 0. Each deeper level's target is ten times larger.
     public var levelBaseBytes: UInt64 = 256 << 20

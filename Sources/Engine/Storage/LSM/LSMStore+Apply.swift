@@ -1,4 +1,5 @@
 // Writing: one batch of the log into the memtable, and sealing the memtable when it is full. No disk is touched here.
+internal import Memory
 internal import Synchronization
 
 extension LSMStore {
@@ -18,6 +19,7 @@ extension LSMStore {
             guard UInt64(batch.count) <= SkipList.sequenceMax - writer.sequence else {
                 throw .exhausted("2^56 operations were applied, which is the limit: copy the data into a new store")
             }
+            if writer.active.list.needsReservation { try reserve(batch, bytes: needed, &writer) }
             let deletes: UInt64 = insert(batch, into: writer.active, firstSequence: first)
             writer.counts.deletes &+= deletes
             writer.counts.entries &+= UInt64(batch.count)
@@ -26,6 +28,17 @@ extension LSMStore {
             if sealedCount.load(ordering: .relaxed) > 0 { paceOverlap(filled: writer.active.list.usedBytes) }
             publishApplied(position, sequence: writer.sequence)
             return first
+        }
+    }
+
+    /// Allocates all nodes of a batch, so that it is inserted whole or not at all.
+    @inline(never)  // the arena never comes here
+    private func reserve(_ batch: WriteBatch, bytes: Int, _ writer: inout Writer) throws(StorageError) {
+        if writer.active.reserve(batch) { return }
+        // A new memtable has all its window numbers (see `EntryHeap`), and the flush of the old one frees memory.
+        try seal(&writer, roomFor: bytes)
+        guard writer.active.reserve(batch) else {
+            throw StorageError(MemoryError(bytes: bytes, allocator: pages.kind))
         }
     }
 

@@ -23,6 +23,22 @@ final class MemTable: Sendable {
         batch.bytes.count + batch.count * SkipList.bytesNeeded(keyBytes: 0, valueBytes: 0)
     }
 
+    /// Allocates the nodes of a batch, which must be inserted next. See ``SkipList/needsReservation``.
+    /// - Returns: false if there is no memory for all of them; the memtable is then unchanged.
+    func reserve(_ batch: WriteBatch) -> Bool {
+        batch.bytes.withUnsafeBytes { bytes in
+            var cursor = BatchCursor(bytes)
+            return list.reserve {
+                while let operation = cursor.next() {
+                    if operation.kind != .deleteRange { return (operation.key.count, operation.value.count) }
+                    // A range takes one node, for a delete of its first key. An empty range takes none.
+                    if compare(operation.key, operation.value) < 0 { return (operation.key.count, 0) }
+                }
+                return nil
+            }
+        }
+    }
+
     /// Adds one version of a key.
     /// - Returns: false when there is no room.
     func insert(
@@ -62,26 +78,36 @@ final class MemTable: Sendable {
 
     /// - Parameter hash: ``keyHash(_:)`` of the key.
     func find(_ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64) -> Answer {
-        let node = newest(key, hash: hash, sequence: sequence)
+        if let heap = list.heap { return find(key, hash: hash, sequence: sequence, heap) }
+        return find(key, hash: hash, sequence: sequence, InArena())
+    }
+
+    @inline(__always)  // one caller
+    private func find(_ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, _ placement: some NodePlacement)
+        -> Answer
+    {
+        let node = newest(key, hash: hash, sequence: sequence, placement)
         if deletes.hasAny, isCovered(key, node, sequence: sequence) { return .deleted }
         guard node != 0 else { return .absent }
-        return list.kind(of: node) == .delete ? .deleted : .found(node)
+        return list.fields(node, placement).kind == .delete ? .deleted : .found(node)
     }
 
     private static let versionStepsMax = 16
 
     @inline(__always)  // one caller
-    private func newest(_ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64) -> SkipListNode {
-        guard case .node(var node) = index.find(key, hash: hash, in: list) else {
-            return list.find(key, sequence: sequence)
+    private func newest(_ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, _ placement: some NodePlacement)
+        -> SkipListNode
+    {
+        guard case .node(var node) = index.find(key, hash: hash, in: list, placement) else {
+            return list.find(key, sequence: sequence, placement)
         }
         // Older versions follow, newest first. If there are many to skip, a search is faster than the walk.
         var steps = 0
-        while node != 0, list.sequence(of: node) > sequence {
-            if steps == Self.versionStepsMax { return list.find(key, sequence: sequence) }
+        while node != 0, list.fields(node, placement).sequence > sequence {
+            if steps == Self.versionStepsMax { return list.find(key, sequence: sequence, placement) }
             steps &+= 1
-            node = list.node(after: node)
-            if node != 0, !list.holds(node, key) { return 0 }
+            node = list.next(node, 0, placement)
+            if node != 0, !list.fields(node, placement).holds(key) { return 0 }
         }
         return node
     }

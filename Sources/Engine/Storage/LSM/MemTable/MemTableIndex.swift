@@ -135,7 +135,9 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
 
     /// - Parameter hash: ``keyHash(_:)`` of the key.
     @inline(__always)  // one caller, the point read
-    func find(_ key: UnsafeRawBufferPointer, hash: UInt64, in list: borrowing SkipList) -> Answer {
+    func find(_ key: UnsafeRawBufferPointer, hash: UInt64, in list: borrowing SkipList, _ placement: some NodePlacement)
+        -> Answer
+    {
         guard let table = UnsafeMutableRawPointer(bitPattern: current.pointee.load(ordering: .acquiring)) else {
             return .unknown
         }
@@ -146,7 +148,9 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
             let word = slots[slot].pointee.load(ordering: .acquiring)
             if word == 0 { return .node(0) }
             let node = SkipListNode(truncatingIfNeeded: word)
-            if UInt32(truncatingIfNeeded: word &>> 32) == tag, list.holds(node, key) { return .node(node) }
+            if UInt32(truncatingIfNeeded: word &>> 32) == tag, list.fields(node, placement).holds(key) {
+                return .node(node)
+            }
             slot = (slot &+ 1) & slots.mask
         }
     }
@@ -173,7 +177,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
                 return
             }
             let other = SkipListNode(truncatingIfNeeded: word)
-            if UInt32(truncatingIfNeeded: word &>> 32) == tag, list.holds(other, key) {
+            if UInt32(truncatingIfNeeded: word &>> 32) == tag, list.fields(other).holds(key) {
                 if list.trailer(of: node) > list.trailer(of: other) {
                     slots[slot].pointee.store(fresh, ordering: .releasing)
                 }
@@ -190,7 +194,7 @@ struct MemTableIndex: ~Copyable, @unchecked Sendable {
     private func grow(_ old: UnsafeMutableRawPointer) {
         let from = Slots(old)
         let slotBits = 33 - Int(from.shift)
-        // Tags have 32 bits. The arena runs out of addresses long before 2^31 slots are full.
+        // Tags have 32 bits. The list runs out of places long before 2^31 slots are full.
         guard slotBits < 32,
             let table = try? Self.makeTable(slotBits: slotBits, older: old, source: source)
         else { return giveUp() }

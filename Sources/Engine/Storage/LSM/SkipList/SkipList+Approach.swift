@@ -2,6 +2,7 @@
 // for a group of keys first run interleaved: each prefetches its next node while the others compare. The inserts then
 // find their nodes in the CPU caches. This pass only reads, so a wrong step only costs time.
 internal import CEngine
+internal import Memory
 internal import Synchronization
 
 /// The state of one interleaved search.
@@ -29,6 +30,10 @@ extension SkipList {
     /// Brings the nodes around the next ``approachMax`` keys of a batch into the caches. For the writer, before it
     /// inserts them.
     func approach(_ operations: BatchCursor) {
+        if let heap { approach(operations, heap) } else { approach(operations, InArena()) }
+    }
+
+    private func approach(_ operations: BatchCursor, _ placement: some NodePlacement) {
         withUnsafeTemporaryAllocation(of: SkipListWalk.self, capacity: Self.approachMax) { walks in
             var operations = operations
             var count = 0
@@ -38,14 +43,14 @@ extension SkipList {
                 walks.initializeElement(
                     at: count,
                     to: SkipListWalk(
-                        first: query.first, second: query.second, current: head, following: next(head, top), level: top)
-                )
+                        first: query.first, second: query.second, current: head, following: next(head, top, placement),
+                        level: top))
                 count &+= 1
             }
             var left = count
             while left > 0 {
                 for position in 0..<count where walks[position].level >= 0 {
-                    step(&walks[position])
+                    step(&walks[position], placement)
                     if walks[position].level < 0 { left &-= 1 }
                 }
             }
@@ -54,28 +59,28 @@ extension SkipList {
 
     /// Makes one comparison, with the node that the previous round prefetched.
     @inline(__always)  // the whole of the loop above
-    private func step(_ walk: inout SkipListWalk) {
-        if walk.following != walk.bound, precedes(walk.following, walk) {
+    private func step(_ walk: inout SkipListWalk, _ placement: some NodePlacement) {
+        if walk.following != walk.bound, precedes(walk.following, walk, placement) {
             walk.current = walk.following
         } else {
             walk.bound = walk.following
             walk.level &-= 1
         }
         while walk.level >= 0 {
-            walk.following = next(walk.current, walk.level)
+            walk.following = next(walk.current, walk.level, placement)
             if walk.following != walk.bound { break }
             walk.level &-= 1
         }
         // A node seldom lies in one cache line.
-        let start = address(walk.following)
+        let start = address(walk.following, placement)
         strata_prefetch(start)
         strata_prefetch(start + (NodeField.key + 8))
     }
 
     /// Compares only the first 16 bytes, which nearly always decide.
     @inline(__always)
-    private func precedes(_ node: SkipListNode, _ walk: SkipListWalk) -> Bool {
-        let start = address(node)
+    private func precedes(_ node: SkipListNode, _ walk: SkipListWalk, _ placement: some NodePlacement) -> Bool {
+        let start = address(node, placement)
         let first = UInt64(bigEndian: start.load(fromByteOffset: NodeField.key, as: UInt64.self))
         if first != walk.first { return first < walk.first }
         return UInt64(bigEndian: start.load(fromByteOffset: NodeField.key &+ 8, as: UInt64.self)) < walk.second

@@ -8,7 +8,7 @@ extension SkipList {
     ///
     /// A key right behind the last inserted one costs O(1): the neighbours of the last insert (the splice) still hold.
     /// A key at distance d from it costs O(log d) when the last keys were near each other, too.
-    /// - Returns: false when the arena is full; the list is then unchanged.
+    /// - Returns: false when the list is full or the allocator has no memory; the list is then unchanged.
     /// - Precondition: this (key, sequence) is not in the list; `sequence` is at most ``sequenceMax``.
     public func insert(
         key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer
@@ -16,48 +16,59 @@ extension SkipList {
         insertNode(key: key, sequence: sequence, kind: kind, value: value) != 0
     }
 
-    /// As ``insert(key:sequence:kind:value:)``; returns the node, or 0 when the arena is full.
+    /// As ``insert(key:sequence:kind:value:)``; returns the node, or 0 when there is no room.
+    @inline(__always)  // only chooses the placement
     func insertNode(
         key: UnsafeRawBufferPointer, sequence: UInt64, kind: OperationKind, value: UnsafeRawBufferPointer
     ) -> SkipListNode {
         let trailer = sequence &<< 8 | UInt64(kind.rawValue)
+        if let heap { return insertNode(key: key, trailer: trailer, value: value, heap) }
+        return insertNode(key: key, trailer: trailer, value: value, InArena())
+    }
+
+    @inline(never)  // keeps the code of each placement in a function of its own
+    func insertNode(
+        key: UnsafeRawBufferPointer, trailer: UInt64, value: UnsafeRawBufferPointer, _ placement: some NodePlacement
+    ) -> SkipListNode {
         let query = SkipListQuery(key, trailer: trailer)
         let splice = splice
-        let levels = splice.randomHeight()
-        let node = makeNode(key: key, trailer: trailer, value: value, levels: levels)
+        let (node, levels) = placement.allocateNode(keyBytes: key.count, valueBytes: value.count, in: self)
         guard node != 0 else { return 0 }
-        moveSplice(query, splice)
-        publish(node, levels: levels, splice)
+        Self.writeNode(at: address(node, placement), key: key, trailer: trailer, value: value, levels: levels)
+        moveSplice(query, splice, placement)
+        publish(node, levels: levels, splice, placement)
         return node
     }
 
     /// Makes the splice enclose the query: nothing to do when its lowest level does.
     @inline(__always)  // for keys in order it is all of the search
-    private func moveSplice(_ query: SkipListQuery, _ splice: SkipListSplice) {
+    private func moveSplice(_ query: SkipListQuery, _ splice: SkipListSplice, _ placement: some NodePlacement) {
         let previous = splice.previous(0)
-        let isBehind = previous == head || precedes(previous, query)
+        let isBehind = previous == head || precedes(previous, query, placement)
         if isBehind {
             let next = splice.next(0)
-            if next == 0 || !precedes(next, query) { return }
+            if next == 0 || !precedes(next, query, placement) { return }
         }
-        searchSplice(query, splice, isBehind: isBehind)
+        searchSplice(query, splice, isBehind: isBehind, placement)
     }
 
     /// Searches from the lowest level that still encloses the query, if the last keys were near each other, or else
     /// from the top: for scattered keys the way up would be in vain.
-    private func searchSplice(_ query: SkipListQuery, _ splice: SkipListSplice, isBehind: Bool) {
+    private func searchSplice(
+        _ query: SkipListQuery, _ splice: SkipListSplice, isBehind: Bool, _ placement: some NodePlacement
+    ) {
         let top = Int(height.pointee.load(ordering: .relaxed))
         let middle = top &>> 1
         let credit = splice.credit
         guard credit > 0 else {
             let before = splice.previous(middle)
-            findSplice(query, splice, from: top)
+            findSplice(query, splice, from: top, placement)
             if splice.previous(middle) == before, before != head { splice.credit = Self.nearCredit }
             return
         }
-        let level = enclosingLevel(query, splice, isBehind: isBehind, top: top)
+        let level = enclosingLevel(query, splice, isBehind: isBehind, top: top, placement)
         splice.credit = level <= middle ? Self.nearCredit : credit &- 1
-        findSplice(query, splice, from: level)
+        findSplice(query, splice, from: level, placement)
     }
 
     /// Keys count as scattered after this many consecutive inserts that were far from the previous one.
@@ -67,14 +78,14 @@ extension SkipList {
     /// (see `SkipListSplice`), so each level costs at most one comparison.
     @inline(__always)
     private func enclosingLevel(
-        _ query: SkipListQuery, _ splice: SkipListSplice, isBehind: Bool, top: Int
+        _ query: SkipListQuery, _ splice: SkipListSplice, isBehind: Bool, top: Int, _ placement: some NodePlacement
     ) -> Int {
         var level = 1
         if isBehind {
             var passed = splice.next(0)
             while level < top {
                 let next = splice.next(level)
-                if next == 0 || next != passed && !precedes(next, query) { break }
+                if next == 0 || next != passed && !precedes(next, query, placement) { break }
                 passed = next
                 level &+= 1
             }
@@ -82,7 +93,7 @@ extension SkipList {
             var passed = splice.previous(0)
             while level < top {
                 let previous = splice.previous(level)
-                if previous == head || previous != passed && precedes(previous, query) { break }
+                if previous == head || previous != passed && precedes(previous, query, placement) { break }
                 passed = previous
                 level &+= 1
             }
@@ -91,7 +102,9 @@ extension SkipList {
     }
 
     /// Finds the query's neighbours on all levels below `start`, whose own neighbours enclose it.
-    func findSplice(_ query: SkipListQuery, _ splice: SkipListSplice, from start: Int) {
+    func findSplice(
+        _ query: SkipListQuery, _ splice: SkipListSplice, from start: Int, _ placement: some NodePlacement
+    ) {
         var current = head
         var bound: SkipListNode = 0
         if start < Self.heightMax {
@@ -100,8 +113,8 @@ extension SkipList {
         }
         var level = start &- 1
         while true {
-            let following = next(current, level)
-            if following != bound, precedes(following, query) {
+            let following = next(current, level, placement)
+            if following != bound, precedes(following, query, placement) {
                 current = following
                 continue
             }
@@ -112,21 +125,14 @@ extension SkipList {
         }
     }
 
-    func makeNode(
-        key: UnsafeRawBufferPointer, trailer: UInt64, value: UnsafeRawBufferPointer, levels: Int
-    ) -> SkipListNode {
-        let before = ((levels &- 1) &* 4 &+ 7) & ~7
-        let padded = Self.paddedKeyBytes(key.count)
-        let bytes = before &+ NodeField.key &+ padded &+ value.count
-        let start = arena.allocate(bytes: bytes)
-        guard start != 0 else { return 0 }
-        let node = start &+ UInt32(truncatingIfNeeded: before &>> 3)
-        let place = address(node)
-        let meta = UInt32(truncatingIfNeeded: key.count) &<< 8 | UInt32(truncatingIfNeeded: levels)
-        place.storeBytes(of: meta, toByteOffset: NodeField.meta, as: UInt32.self)
+    @inline(__always)  // one caller
+    private static func writeNode(
+        at place: UnsafeMutableRawPointer, key: UnsafeRawBufferPointer, trailer: UInt64, value: UnsafeRawBufferPointer,
+        levels: Int
+    ) {
+        let padded = paddedKeyBytes(key.count)
+        NodeFields(place).setSizes(levels: levels, keyBytes: key.count, valueBytes: value.count)
         place.storeBytes(of: trailer, toByteOffset: NodeField.trailer, as: UInt64.self)
-        place.storeBytes(
-            of: UInt32(truncatingIfNeeded: value.count), toByteOffset: NodeField.valueLength, as: UInt32.self)
         let target = place + NodeField.key
         if key.count != padded {
             if padded > 16 { (target + padded - 8).storeBytes(of: 0, as: UInt64.self) }
@@ -135,28 +141,28 @@ extension SkipList {
         }
         if let source = key.baseAddress { target.copyMemory(from: source, byteCount: key.count) }
         if let source = value.baseAddress { (target + padded).copyMemory(from: source, byteCount: value.count) }
-        return node
     }
 
     /// Links the node between the splice's neighbours. A reader that comes by at any moment sees a sorted list.
-    private func publish(_ node: SkipListNode, levels: Int, _ splice: SkipListSplice) {
+    @inline(__always)  // one caller
+    private func publish(_ node: SkipListNode, levels: Int, _ splice: SkipListSplice, _ placement: some NodePlacement) {
         if levels > Int(height.pointee.load(ordering: .relaxed)) {
             // Readers that still see the old height just start lower; those that see the new one find head -> 0.
             height.pointee.store(UInt32(truncatingIfNeeded: levels), ordering: .relaxed)
         }
         let previous = splice.previous(0)
         let following = splice.next(0)
-        back(node).pointee.store(previous == head ? 0 : previous, ordering: .relaxed)
+        back(node, placement).pointee.store(previous == head ? 0 : previous, ordering: .relaxed)
         var level = 0
         while level < levels {
             let next = splice.next(level)
-            link(node, level).pointee.store(next, ordering: .relaxed)
-            link(splice.previous(level), level).pointee.store(node, ordering: .releasing)
+            link(node, level, placement).pointee.store(next, ordering: .relaxed)
+            link(splice.previous(level), level, placement).pointee.store(node, ordering: .releasing)
             splice.set(level, previous: node, next: next)
             level &+= 1
         }
         // A concurrent backward reader may skip the new node, which is newer than that reader's sequence.
-        (following == 0 ? last : back(following)).pointee.store(node, ordering: .releasing)
+        (following == 0 ? last : back(following, placement)).pointee.store(node, ordering: .releasing)
         let count = atomicWord(at: StateField.count)
         count.pointee.store(count.pointee.load(ordering: .relaxed) &+ 1, ordering: .relaxed)
     }

@@ -35,8 +35,8 @@ struct SkipListQuery {
 extension SkipList {
     /// True when the node comes before the query: a smaller key, or the same key and a newer version.
     @inline(__always)  // the one comparison of every search loop
-    func precedes(_ node: SkipListNode, _ query: SkipListQuery) -> Bool {
-        let start = address(node)
+    func precedes(_ node: SkipListNode, _ query: SkipListQuery, _ placement: some NodePlacement) -> Bool {
+        let start = address(node, placement)
         let first = UInt64(bigEndian: start.load(fromByteOffset: NodeField.key, as: UInt64.self))
         if first != query.first { return first < query.first }
         let second = UInt64(bigEndian: start.load(fromByteOffset: NodeField.key &+ 8, as: UInt64.self))
@@ -60,11 +60,5 @@ extension SkipList {
             return count < key.count
         }
         return start.load(fromByteOffset: NodeField.trailer, as: UInt64.self) > trailer
-    }
-
-    /// True when the node holds this very key, whatever the version.
-    @inline(__always)
-    func holds(_ node: SkipListNode, _ key: UnsafeRawBufferPointer) -> Bool {
-        keyBytes(node) == key.count && equal(address(node) + NodeField.key, key)
     }
 }

@@ -1,5 +1,5 @@
 // The neighbours of the last inserted node on every level. The next key is often close, so its search starts there. The
-// splice also holds the random state for node heights. Only one thread may use it at a time.
+// splice also holds the random state for node heights, and the reserved nodes. Only one thread may use it at a time.
 
 /// A view of one writer's splice in raw memory.
 ///
@@ -11,6 +11,7 @@ struct SkipListSplice {
     private static let previousField = 8
     private static let nextField = previousField + SkipList.heightMax * 4
     private static let creditField = nextField + SkipList.heightMax * 4
+    private static let reservedField = creditField + 4
 
     private let memory: UnsafeMutableRawPointer
 
@@ -44,6 +45,13 @@ struct SkipListSplice {
     var credit: UInt32 {
         get { memory.load(fromByteOffset: Self.creditField, as: UInt32.self) }
         nonmutating set { memory.storeBytes(of: newValue, toByteOffset: Self.creditField, as: UInt32.self) }
+    }
+
+    /// The first node that was reserved and not yet inserted, or 0.
+    @inline(__always)
+    var reserved: SkipListNode {
+        get { memory.load(fromByteOffset: Self.reservedField, as: UInt32.self) }
+        nonmutating set { memory.storeBytes(of: newValue, toByteOffset: Self.reservedField, as: UInt32.self) }
     }
 
     /// 1 with probability 3/4, each further level a quarter of the one before (xorshift64*).
