@@ -6,8 +6,8 @@ import NIOCore
 
 /// The brokers of one cluster.
 package struct KafkaDriver: BatchClient {
-    package let bootstrap: [SocketAddress]
-    package let access: ClusterAccess
+    private let bootstrap: [SocketAddress]
+    private let access: ClusterAccess
 
     /// The time-out in requests, and how long an operation is repeated while it finds no leader.
     static let timeoutMs: Int32 = 30_000
