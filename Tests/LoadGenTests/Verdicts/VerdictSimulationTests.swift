@@ -64,16 +64,16 @@ private func percent(_ share: Double) -> String { NumberText.fixed(100 * share, 
     /// Rates have 10 % noise. Without a preset, each run takes 3 s, as on a slow machine.
     @Test(arguments: [
         SimulatedComparison(testDescription: "run kv_write, aa", preset: .aa, foundMin: 0.95),
-        SimulatedComparison(testDescription: "run kv_write, outliers", noise: .outliers, preset: .aa, foundMin: 0.75),
+        SimulatedComparison(testDescription: "run kv_write, outliers", noise: .outliers, preset: .aa, foundMin: 0.95),
         SimulatedComparison(testDescription: "backends", preset: .backends, foundMin: 0.95),
         SimulatedComparison(testDescription: "allocators", preset: .allocators, foundMin: 0.95),
-        SimulatedComparison(testDescription: "security", preset: .security, foundMin: 0.8),
+        SimulatedComparison(testDescription: "security", preset: .security, foundMin: 0.9),
         SimulatedComparison(testDescription: "three rates", measurements: 3, hasDetails: false, foundMin: 0.95),
         SimulatedComparison(testDescription: "one workload", foundMin: 0.95),
         SimulatedComparison(testDescription: "one workload, skewed", noise: .skewed, foundMin: 0.95),
         SimulatedComparison(testDescription: "one workload, outliers", noise: .outliers, foundMin: 0.75),
-        SimulatedComparison(testDescription: "four workloads", measurements: 4, foundMin: 0.8),
-        SimulatedComparison(testDescription: "four workloads, three sides", measurements: 4, sides: 3, foundMin: 0.35),
+        SimulatedComparison(testDescription: "four workloads", measurements: 4, foundMin: 0.95),
+        SimulatedComparison(testDescription: "four workloads, three sides", measurements: 4, sides: 3, foundMin: 0.8),
     ])
     func aSlowdownIsFoundAndEqualSidesAreNotToldApart(shape: SimulatedComparison) throws {
         let (slowed, equal) = try (shape.results(ratio: 0.8), shape.results(ratio: 1))
