@@ -83,7 +83,7 @@ extension Suite {
             endpoints: target.grpcEndpoints, topic: "chaos-\(codec.tagText)",
             partitions: Suite.chaosPartitions, warmupSeconds: 0, windowSeconds: self.plan.chaosSeconds,
             seed: codec.seed, timestamp: started.milliseconds)
-        (plan.shape.records, plan.batchesInFlight) = (Suite.chaosRecordsPerBatch, 2)
+        (plan.shape.records, plan.batchesInFlight) = (Suite.chaosRecordsPerBatch, IngestPlan.batchesInFlightPaced)
         return plan
     }
 
