@@ -71,6 +71,17 @@ import Testing
         #expect(try Objective(parsing: text).misses(of: point) == ["\(text): no latency was measured"])
     }
 
+    /// A client may lose its connection to a frozen server before the limit is over.
+    @Test func aFailedOperationKeepsNoLimitUnlessErrorsAreAllowed() throws {
+        var point = Self.point()
+        point.counts = OperationCounts(ok: 980, error: 10, unknown: 10)
+        for text in ["max<7s", "p99<7s"] {
+            let misses = try Objective(parsing: text).misses(of: point)
+            #expect(misses == ["\(text): 2.00 % of the operations failed; to allow that, write \(text),errors<N%"])
+        }
+        for text in ["p95<7s", "max<7s,errors<5%"] { #expect(try Objective(parsing: text).misses(of: point).isEmpty) }
+    }
+
     @Test func ratesAreReadAsTyped() {
         let rates: [String: Double?] = [
             "20_000": 20_000, "20K/s": 20_000, "1.5m": 1.5e6, " 20 k": 20_000, "1e4": 1e4, "10.0": 10,

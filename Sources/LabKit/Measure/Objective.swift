@@ -123,17 +123,21 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
     /// Describes each condition that the point misses.
     ///
     /// A quantile with fewer than ten values beyond it is replaced by the maximum, which is never lower. A condition
-    /// on the response time is missed if no time was measured.
+    /// on the response time is missed if no time was measured. An operation that failed is slower than any limit of a
+    /// quantile, unless the objective has a limit for errors.
     public func misses(of point: RatePoint) -> [String] {
-        conditions.compactMap { condition in
+        let failed = Double(point.counts.error) + Double(point.counts.unknown)
+        let share = failed / max(1, Double(point.counts.ok) + failed)
+        let allowsErrors = conditions.contains { $0.quantity == .errors }
+        return conditions.compactMap { condition in
             switch condition.quantity {
+            case .response(let quantile) where share > 1 - quantile && !allowsErrors:
+                return "\(condition.text): \(NumberText.fixed(share * 100, 2)) % of the operations failed; to allow "
+                    + "that, write \(condition.text),errors<N%"
             case .response(let quantile):
                 return condition.miss(seconds: point.response.upperBound(at: quantile), of: point.response)
             case .mean: return condition.miss(seconds: point.response.mean, of: point.response)
             case .errors:
-                let counts = point.counts
-                let failed = Double(counts.error + counts.unknown)
-                let share = failed / max(1, Double(counts.ok) + failed)
                 return share <= condition.limit
                     ? nil : "\(condition.text): found \(NumberText.fixed(share * 100, 2)) %"
             case .rate:
