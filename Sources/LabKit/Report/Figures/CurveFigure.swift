@@ -68,8 +68,10 @@ public struct CurveFigure: Sendable {
         let place = across.place(point.offeredPerSecond)
         drawing.line("axis", (place, Self.top), (place, Self.bottom))
         let word = curve.sustained == nil ? "knee" : "sustained"
+        // On the left, the title of the axis is in the way.
+        let isLeft = place <= 290
+        let anchor = isLeft ? (place + 4, Self.top + 12) : (place, Self.top - 6)
         drawing.text(
-            "strong", "\(word) \(Scale.label(point.offeredPerSecond, .count))/s", (place, Self.top - 6),
-            place > 240 ? .end : .start)
+            "strong", "\(word) \(Scale.label(point.offeredPerSecond, .count))/s", anchor, isLeft ? .start : .end)
     }
 }

@@ -95,7 +95,7 @@ public struct RowFigure: Sendable {
         let bottom = Self.top + rowHeight * Double(rows.count)
         var drawing = Drawing(width: Self.width, height: bottom + 20, label: label)
         let letters = isNamed ? rows.map(\.name.count).max() ?? 0 : 0
-        let left = min(180, max(30, Double(letters) * 6.7 + 8))
+        let left = min(180, max(30, Double(letters) * 7 + 8))
         let values = rows.flatMap(\.values).filter { $0.isFinite && (kind == .linear || $0 > 0) }
         let (low, high) = (values.min() ?? 0, values.max() ?? 1)
         let scale =
