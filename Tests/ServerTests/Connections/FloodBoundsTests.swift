@@ -10,6 +10,7 @@ import Testing
 @testable import FrontEndKit
 @testable import GRPCFrontEnd
 @testable import HTTPFrontEnd
+@testable import ServerConfig
 
 @Suite(.shared) struct FloodBoundsTests {
     private func stranger(_ id: UInt64) -> AcceptedConnection {
