@@ -66,7 +66,7 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(help: "For topics: records have so many different keys (default: no keys).", transform: TypedOption.count)
     var recordKeys: Int?
 
-    @Option(help: "For topics: records of a batch (default: 100).", transform: TypedOption.count)
+    @Option(help: "For topics: records of a batch; ingest has 1000. (default: 100)", transform: TypedOption.count)
     var batch: Int?
 
     @Option(help: "For topics: the producer's codec, none, gzip, snappy, lz4 or zstd.", transform: TypedValue.word)
