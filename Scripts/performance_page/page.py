@@ -144,8 +144,9 @@ SECTIONS: dict[str, tuple[str, str, Callable[[list[Result]], list[str]]]] = {
         "io_uring can submit many operations at once. A single operation bypasses its ring. `--io auto` takes "
         "io_uring where the kernel grants it.", comparison),
     "allocators": (
-        "Allocators", "`--allocator` chooses where a memtable's memory comes from. The default is `arena`.",
-        comparison),
+        "Allocators",
+        "With `arena`, the default, a memtable is one reservation. With `jemalloc` and `system`, each entry is an "
+        "allocation of its own.", comparison),
     "engines": (
         "Storage engines",
         "The hash log keeps all keys in memory and has no order, so it can't list keys by prefix. The rows measure "

@@ -27,7 +27,7 @@ import Testing
     @Test func randomArrivalsAreSentWhenTheyAreDue() throws {
         let servers = try SimulatedServers()
         var load = servers.openLoop(writes: 100, perSecond: 500)
-        load.loop.pace?.arrivals = .poisson(seed: 4)
+        load.loop.pace = Pace(arrivals: .poisson(seed: 4), perSecond: 500)
         _ = try load.run()
         var schedule = ArrivalSchedule(.poisson(seed: 4), perSecond: 500, start: 0)
         let dues = (0..<100).map { _ -> UInt64 in

@@ -4,7 +4,7 @@
 /// The protocol of one connection. It turns requests into bytes and bytes into replies, and touches no socket.
 protocol Dialect: AnyObject {
     func send(_ request: Request, of client: Int, on connection: Connection) throws
-    /// Writes what it has held back.
+    /// Writes the requests that it has collected.
     func drain(to connection: Connection) throws
     /// Calls `answer` with each whole reply and its client. If it throws, the connection is of no more use.
     /// - Returns: the number of bytes that it has consumed.

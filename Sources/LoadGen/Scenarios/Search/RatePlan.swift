@@ -54,8 +54,11 @@ package struct RateOptions: ParsableArguments {
         for text in TypedValue.list(rates ?? "") { plan.rates.append(try Self.rate(text, of: "rates")) }
         guard plan.rates.count <= RatePlan.ratesMax else { throw .usage("--rates takes up to \(RatePlan.ratesMax)") }
         // By then the rate has failed, and a backlog would delay the next trial.
-        let limits = [objective] + (suite.workload?.thresholds.map(\.objective) ?? [])
-        suite.workload?.giveUpSeconds = max(1, 2 * (limits.compactMap(\.responseSecondsMax).max() ?? 0))
+        if var load = suite.workload {
+            let limits = [objective] + load.thresholds.map(\.objective)
+            load.giveUpSeconds = max(1, 2 * (limits.compactMap(\.responseSecondsMax).max() ?? 0))
+            suite.workload = load
+        }
         suite.rates = plan
     }
 
