@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test(arguments: [
-        "p99<10ms", "p50 < 3 ms", "max<=1s", "errors<0.1%", "rate>900", "p90<2500µs,p99<9ms,rate>=0.9k/s",
+        "p99<10ms", "p50 < 3 ms", "max<=1s,errors<1%", "errors<0.1%", "rate>900", "p90<2500µs,p99<9ms,rate>=0.9k/s",
     ])
     func whatIsKeptHasNoMisses(text: String) throws {
         #expect(try Objective(parsing: text).misses(of: Self.point()).isEmpty)
@@ -25,12 +25,12 @@ import Testing
 
     @Test(arguments: ["p99<5ms", "max<49ms", "errors<0.05%", "rate>1k"])
     func whatIsMissedIsNamed(text: String) throws {
-        let misses = try Objective(parsing: text).misses(of: Self.point())
-        #expect(misses.count == 1 && misses[0].hasPrefix(text), "\(misses)")
+        let misses = try Objective(parsing: text).misses(of: Self.point(failed: text.hasPrefix("errors") ? 1 : 0))
+        #expect(misses.count == 1 && misses[0].hasPrefix("\(text): found"), "\(misses)")
     }
 
     @Test func aTimeMayEqualItsLimitOnlyIfTheConditionSaysSo() throws {
-        let point = Self.point()
+        let point = Self.point(failed: 0)
         #expect(try Objective(parsing: "max<=\(point.response.maximum)s").misses(of: point).isEmpty)
         #expect(try Objective(parsing: "max<\(point.response.maximum)s").misses(of: point).count == 1)
     }
@@ -54,8 +54,9 @@ import Testing
         ("p95", 2.0), ("p(95)", 2), ("p98.4", 2), ("p98.7", 8), ("p99.5", 50), ("p100", 50), ("med", 2), ("avg", 2.3),
     ])
     func anyStatisticIsJudged(name: String, milliseconds: Double) throws {
-        #expect(try Objective(parsing: "\(name)<\(milliseconds * 1.01)ms").misses(of: Self.point()).isEmpty)
-        #expect(try Objective(parsing: "\(name)<\(milliseconds * 0.99)ms").misses(of: Self.point()).count == 1)
+        let point = Self.point(failed: 0)
+        #expect(try Objective(parsing: "\(name)<\(milliseconds * 1.01)ms").misses(of: point).isEmpty)
+        #expect(try Objective(parsing: "\(name)<\(milliseconds * 0.99)ms").misses(of: point).count == 1)
     }
 
     @Test func anOlderRunIsJudgedByItsNextHigherPercentile() throws {
@@ -66,7 +67,7 @@ import Testing
     }
 
     @Test(arguments: ["p99<1s", "avg<1s", "max<1s"]) func aLatencyWithoutSamplesIsAMiss(text: String) throws {
-        var point = Self.point()
+        var point = Self.point(failed: 0)
         point.response = LatencySummary(LatencyHistogram())
         #expect(try Objective(parsing: text).misses(of: point) == ["\(text): no latency was measured"])
     }

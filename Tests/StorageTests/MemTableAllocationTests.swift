@@ -30,14 +30,14 @@ import Testing
             if let table, put(table, key, sequence: UInt64(number + 1), value) { counted += 1 }
             steps[number] = try allocatedBytes(kind) - before
         }
-        let (full, used) = (try allocatedBytes(kind), (table?.list.usedBytes ?? 0) - unused)
+        let (added, used) = (steps.reduce(0, +), (table?.list.usedBytes ?? 0) - unused)
         let reported = mappedBytes(kind)
         table = nil
         let left = try allocatedBytes(kind)
 
         #expect(counted == entries && steps.allSatisfy { (entryBytes...208).contains($0) }, "\(Set(steps))")
         // glibc gives an entry 16 bytes more when the rest of a free chunk is too small to keep.
-        #expect((0...256).contains(full - empty - used))
+        #expect((0...256).contains(added - used), "\(kind): \(added) for \(used)")
         #expect(abs(reported - used) < 96 << 10)
         // glibc counts a few freed chunks in its thread's cache as used. The empty list itself was more than those.
         #expect(left < empty)
@@ -71,7 +71,7 @@ import Testing
         try batch.deleteRange(from: paddedKey(5), to: paddedKey(0))
         try batch.deleteRange(from: paddedKey(1), to: paddedKey(3))
         try batch.delete(key: paddedKey(4))
-        for index in 1...200 as ClosedRange<UInt64> {
+        for index in 1...240 as ClosedRange<UInt64> {
             _ = try store.apply(batch, at: LogPosition(index: index, term: 1))
         }
         #expect(try store.scan(from: [], to: nil, limit: .max).map(\.key) == [0, 3, 5].map(paddedKey))

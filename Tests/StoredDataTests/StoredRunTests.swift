@@ -113,7 +113,8 @@ import Testing
         try results.loadGen("report")
         #expect(try history == nil || results.text("history.ndjson") == history)
         for run in results.runs { #expect(try results.text("index.html").contains(run.run)) }
-        #expect(try results.loadGen("trend") == "no change in \(results.runs.count(where: \.valid)) valid runs\n")
+        let valid = results.runs.count(where: \.valid)
+        #expect(try results.loadGen("trend") == "no change in \(valid) valid run\(valid == 1 ? "" : "s")\n")
     }
 
     /// Each suite is compared with that of the last release, and so with another format or with itself.
