@@ -24,4 +24,4 @@ def lab(part: Part) -> None:
         measures(part, "brokers with TLS and SASL", "--nodes", 1, "--brokers", stage.node.address("grpc"),
                  "--setting", "retention.ms=3600000", "--ca-file", cluster.authority, "--user", "admin",
                  "--password-file", cluster.secret_file(PASSWORD))
-        part.eventually("LoadGen removes its topics", lambda: "loadgen-" not in stage.command("topics", "list"))
+        part.eventually("LoadGen removes its topics", lambda: "run-" not in stage.command("topics", "list"))
