@@ -48,6 +48,15 @@ import Testing
         #expect(plan.rowSeconds == SuitePlan(.quick, seed: 1, command: []).rowSeconds)
     }
 
+    @Test(arguments: [["run", "kv_write"], ["kubernetes"], ["broker"]])
+    func quickDoesNotReplaceADuration(words: [String]) throws {
+        let line = words + ["--quick", "--duration", "0.7"]
+        let command = try #require(try LoadGenCommand.parseSubcommand(line) as? any LabCommand)
+        var plan = try command.options.plan(command.kind, command: [])
+        try command.adjust(&plan)
+        #expect(plan.writeSeconds == 0.7 && plan.ingestSeconds == 0.7 && plan.warmupSeconds == 0.5)
+    }
+
     @Test func anOperationIsGivenUpOnlyAfterItHasMissedEveryThreshold() throws {
         func giveUpSeconds(_ words: [String]) throws -> Double? {
             var plan = SuitePlan(.quick, seed: 1, command: [])

@@ -14,7 +14,7 @@ struct BrokerCommand: ParsableCommand, LabCommand {
     var kind: SuitePlan.Kind { .broker }
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
-        if options.quick, options.duration == nil { plan.shorten() }
+        options.shorten(&plan)
     }
 }
 

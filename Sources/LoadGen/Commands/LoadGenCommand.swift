@@ -86,7 +86,7 @@ struct FailoverCommand: ParsableCommand, LabCommand {
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
         guard options.quick else { return }
-        plan.shorten()
+        options.shorten(&plan)
         if options.trials == nil { plan.trials = SuitePlan.trialsQuick }
     }
 }

@@ -14,7 +14,7 @@ struct RunCommand: ParsableCommand, LabCommand {
     var kind: SuitePlan.Kind { .run }
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
-        if options.quick { plan.shorten() }
+        options.shorten(&plan)
         if options.duration == nil { plan.writeSeconds = options.quick ? 1 : 5 }
         try workload.adjust(&plan, options)
     }

@@ -214,15 +214,25 @@ package struct LabOptions: ParsableArguments {
             plan.serverArguments = try serverArguments(
                 diskFaults: (fault == nil ? ["power-loss"] : faults(kind).disk) + ["disk-control"])
         }
-        if let duration {
-            plan.chaosSeconds = duration
-            plan.ingestSeconds = duration
-            plan.writeSeconds = duration
-            plan.readSeconds = duration
-            plan.rowSeconds = duration
-        }
+        applyDuration(to: &plan)
         try check(plan)
         return plan
+    }
+
+    /// Obeys `--quick`. A `--duration` beside it still holds.
+    package func shorten(_ plan: inout SuitePlan) {
+        guard quick else { return }
+        plan.shorten()
+        applyDuration(to: &plan)
+    }
+
+    private func applyDuration(to plan: inout SuitePlan) {
+        guard let duration else { return }
+        plan.chaosSeconds = duration
+        plan.ingestSeconds = duration
+        plan.writeSeconds = duration
+        plan.readSeconds = duration
+        plan.rowSeconds = duration
     }
 
     private func check(_ plan: SuitePlan) throws(LoadGenError) {

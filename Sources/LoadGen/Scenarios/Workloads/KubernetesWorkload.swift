@@ -66,7 +66,7 @@ package struct KubernetesOptions: ParsableArguments {
             throw .usage("kubernetes has no use for --\(name): leave it out")
         }
         if suite.valueSizes.count > 1 { throw .usage("kubernetes takes one --value-size, not a range") }
-        if options.quick { suite.shorten() }
+        options.shorten(&suite)
         suite.writeSeconds = options.duration ?? (options.quick ? 1 : 5)
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         suite.valueBytes = options.valueSize?.upperBound ?? KubernetesPlan.valueBytes
