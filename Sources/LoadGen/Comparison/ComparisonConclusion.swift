@@ -13,8 +13,11 @@ private struct SidePair {
         rows.filter { $0.verdict == verdict }.sorted { $0.leads == $1.leads ? $0.factor > $1.factor : $0.leads }
     }
 
-    /// The product of the primary ratios.
-    var score: Double { rows.filter(\.leads).reduce(1) { $0 * $1.ratio } }
+    /// The products of the proven ratios: of the primary rows, and of all. An unproven ratio may be noise.
+    var score: (primary: Double, all: Double) {
+        let proven = rows.filter(\.differs)
+        return (proven.filter(\.leads).reduce(1) { $0 * $1.ratio }, proven.reduce(1) { $0 * $1.ratio })
+    }
 
     /// `hashlog is slower by 22 % in “fill” (and worse in 1 more row) but better by 13 % in “memory”`.
     func findings(hasIntervals: Bool) -> String {

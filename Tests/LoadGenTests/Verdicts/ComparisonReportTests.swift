@@ -51,6 +51,12 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(conclusion(row("reads", .none, 2, 2, 2)).hasPrefix("There are too few blocks for a verdict."))
     }
 
+    @Test func noiseDoesNotChooseAmongBetterSides() {
+        let smaller = row("reads", .better, 1.05, 1.1, 1.2, side: "auto")
+        let lucky = row("scans", .unclear, 0.98, 1.5, 2.2, side: "auto")
+        #expect(conclusion(win, smaller, lucky).hasSuffix("Choose uring."))
+    }
+
     @Test func aSideWithoutAProvenDifferenceIsNamed() {
         let third = row("reads", .unclear, 0.9, 1, 1.1, side: "auto")
         #expect(conclusion(win, third).contains("in “reads”; no difference was found for auto. Choose uring."))
