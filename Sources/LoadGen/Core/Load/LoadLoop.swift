@@ -5,20 +5,21 @@
 // again; one with an unknown outcome only if the workload allows it. All attempts belong to the one operation.
 import LabKit
 
-package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
-    private struct Client {
-        /// When its operation was due; in a closed loop, when it began. 0 without an operation.
-        var due: UInt64 = 0
-        var begun: UInt64 = 0
-        /// When the request in flight was sent; 0 without one.
-        var sentAt: UInt64 = 0
-        var resumeAt: UInt64 = 0
-        var attempts: Int = 0
-        var kind: Int = 0
-        /// An attempt may have been applied.
-        var isInDoubt: Bool = false
-    }
+/// Not nested in the loop: a type inside a generic one needs a look-up of its metadata at each use.
+private struct LoopClient {
+    /// When its operation was due; in a closed loop, when it began. 0 without an operation.
+    var due: UInt64 = 0
+    var begun: UInt64 = 0
+    /// When the request in flight was sent; 0 without one.
+    var sentAt: UInt64 = 0
+    var resumeAt: UInt64 = 0
+    var attempts: Int = 0
+    var kind: Int = 0
+    /// An attempt may have been applied.
+    var isInDoubt: Bool = false
+}
 
+package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     private static var tickNanoseconds: UInt64 { 20_000_000 }
     /// It doubles with each attempt, four times.
     private static var firstPauseNanoseconds: UInt64 { 2_000_000 }
@@ -32,7 +33,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     private let scratch: UnsafeMutableRawBufferPointer
     private var workload: Workload
     private var result: LoopResult
-    private var clients: [Client]
+    private var clients: [LoopClient]
     private var idle: [Int]
     /// Clients whose operation has a request to send.
     private var waiting: [Int] = []
@@ -96,7 +97,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
             beside: plan.besidePerSecond.map { _ in LoopTally(window: window, isPaced: false) })
         end = window.upperBound
         lastProgress = now
-        clients = Array(repeating: Client(), count: plan.clients + 1)
+        clients = Array(repeating: LoopClient(), count: plan.clients + 1)
         idle = Array((0..<plan.clients).reversed())
         schedule = plan.pace.map { ArrivalSchedule($0.arrivals, perSecond: $0.perSecond, start: now) }
         besideSchedule = plan.besidePerSecond.map { ArrivalSchedule(.uniform, perSecond: $0, start: now) }
@@ -172,7 +173,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     private mutating func begin(_ client: Int, due: UInt64?) throws {
         let now = wire.now()
-        clients[client] = Client(due: due ?? now, begun: now, kind: workload.begin(client, due: due ?? now))
+        clients[client] = LoopClient(due: due ?? now, begun: now, kind: workload.begin(client, due: due ?? now))
         busy += 1
         try send(client, now)
     }
