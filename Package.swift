@@ -8,6 +8,8 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableExperimentalFeature("Lifetimes"),
+    // Checks of exclusive access at run time cost a twentieth of a request. Debug builds, and so the tests, keep them.
+    .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
 ]
 
 /// The engine is optimised in debug builds too, with its assertions on: simulations then take a fraction of the time.
@@ -238,9 +240,9 @@ let package = Package(
             "ServerRuntime", in: "Server/Runtime",
             [
                 "AccessControl", "Base", "Broker", "Cluster", "ConsumerGroups", "FileIO", "FrontEndKit", "GroupService",
-                "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "ServerConfig", "Storage",
-                "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput", configuration, lifecycle,
-                logging, metrics, signals,
+                "KeyValue", "Memory", "PeerNetworking", "PosixIO", "Raft", "ReplicatedStore", "SegmentedLog",
+                "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "Telemetry", "UserInput",
+                configuration, lifecycle, logging, metrics, signals,
             ] + grpc),
         part(
             "RESPFrontEnd", in: "Server/RESP",
