@@ -304,8 +304,8 @@ import Testing
         #expect(!store.needsBackpressure && store.writeDelayNanoseconds(bytes: 1000) == 0)
     }
 
-    /// No flush runs here, as when the maintenance thread waits for a compaction's sync.
-    @Test func aLateFlushSlowsWritersGentlyWhileThereIsRoom() throws {
+    /// No flush runs here, as when the disk stalls.
+    @Test func aLateFlushSlowsWritersOnlyOnceTheNextMemtableIsHalfFull() throws {
         var options = LSMOptions()
         options.memtableBytes = 8 << 20
         let store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), options)
@@ -317,8 +317,9 @@ import Testing
             delays.append(store.writeDelayNanoseconds(bytes: 1))
         }
         let slowed = delays.dropLast().filter { $0 > 0 }
-        #expect(slowed.count > 100 && slowed == slowed.sorted())
-        #expect(slowed.prefix(50).allSatisfy { $0 <= 32 } && slowed.last ?? 0 > 400)
+        // A memtable takes 127 of these batches.
+        #expect(delays.prefix(127 + 60).allSatisfy { $0 == 0 } && slowed.count > 55 && slowed == slowed.sorted())
+        #expect(slowed.first ?? .max <= 32 && slowed.last ?? 0 > 400)
     }
 
     @Test func keysInOrderAreMovedNotRewritten() throws {

@@ -27,12 +27,12 @@ import Testing
     @Test func slackShrinksAsLevel0GrowsAndEndsWhileAFlushIsDue() throws {
         let options = LSMStoreTests.options { ($0.level0Trigger, $0.memtableBytes) = (2, 16 << 10) }
         let store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), options)
-        let slack = try (1...4).map { _ in
+        let slack = try (1...8).map { _ in
             try write(store, keys: 2, valueBytes: 10)
             try store.flush()
             return store.maintenanceSlack
         }
-        #expect(slack == [1, 1, 0.5, 0])
+        #expect(slack == [1, 1, 1, 1, 0.75, 0.5, 0.25, 0])
         while try store.performMaintenance() {}
         #expect(store.maintenanceSlack == 1)
         for _ in 0..<2 { try write(store, keys: 1, valueBytes: 12 << 10) }

@@ -115,6 +115,7 @@ extension ReplicatedKeyValue: KeyspaceService {
     ) {
         let isAccepted: Bool = (Self.mayTakeLong(request) ? scanning : blocking).offer { [self] in
             guard !isAbandoned() else { return completion(.failure(Self.abandoned)) }
+            store.prefetch(request.accesses.read.compactMap { if case .key(let key) = $0 { key } else { nil } })
             let rows: AbandonableRows = AbandonableRows(StoreRows(store), unless: isAbandoned)
             do throws(KeyspaceError) {
                 guard var keys = try StoredKeyspace(rows: rows) else {

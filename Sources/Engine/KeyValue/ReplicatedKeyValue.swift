@@ -190,6 +190,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             var results: [Result<[UInt8]?, RequestError>] = []
             var expired: [Int] = []
             var bytes = 0
+            store.prefetch(keys)
             for key in keys where results.isEmpty || bytes < bytesMax {
                 let result: Result<[UInt8]?, RequestError>? = value(of: key, in: store, counting: &bytes)
                 if result == nil { expired.append(results.count) }

@@ -64,6 +64,11 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// - Returns: false if only the disk knows the answer; `body` did not run then.
     func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool
 
+    /// Reads what ``get(_:)-([UInt8])`` will need for these keys into memory, with many reads in flight at once.
+    ///
+    /// It blocks on the disk, and reports no error. It does nothing if the disk's backend gains nothing from batches.
+    func prefetch(_ keys: [[UInt8]])
+
     /// Up to `limit` live keys from `from` (included) to `to` (excluded; nil: to the end), ascending, as of one moment.
     func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue]
 
@@ -102,6 +107,14 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// Call it from a background thread or the simulator until it returns false.
     func performMaintenance() throws(StorageError) -> Bool
 
+    /// The part of ``performMaintenance()`` that writes memory out, for an owner with two background threads.
+    ///
+    /// One thread calls this and the other ``performCompaction()``, so that a flush never waits for a compaction.
+    func performFlush() throws(StorageError) -> Bool
+
+    /// The rest of ``performMaintenance()``. Keep calling it: while writes arrive, it may let work gather first.
+    func performCompaction() throws(StorageError) -> Bool
+
     /// How much time maintenance has: from 0 if writers depend on it now, to 1 if it is far from throttling them.
     var maintenanceSlack: Double { get }
 
@@ -125,6 +138,15 @@ public protocol KeyValueStore: AnyObject, Sendable {
 }
 
 extension KeyValueStore {
+    /// By default, does nothing.
+    public func prefetch(_ keys: [[UInt8]]) {}
+
+    /// By default, there is nothing to do: ``performCompaction()`` does all.
+    public func performFlush() throws(StorageError) -> Bool { false }
+
+    /// By default, the same as ``performMaintenance()``.
+    public func performCompaction() throws(StorageError) -> Bool { try performMaintenance() }
+
     /// By default, maintenance can't wait.
     public var maintenanceSlack: Double { 0 }
 

@@ -65,6 +65,9 @@ public final class SwitchableStore: KeyValueStore {
         current.withValueInMemory(of: key, body)
     }
 
+    /// Reads what the keys' values need into memory.
+    public func prefetch(_ keys: [[UInt8]]) { current.prefetch(keys) }
+
     /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
     public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
         try current.scan(from: from, to: to, limit: limit)
@@ -96,9 +99,23 @@ public final class SwitchableStore: KeyValueStore {
 
     /// Runs one maintenance step. Returns false if there was none, or if it failed while the store was replaced.
     public func performMaintenance() throws(StorageError) -> Bool {
+        try maintain { (store) throws(StorageError) in try store.performMaintenance() }
+    }
+
+    /// Flushes one memtable of the current store; see ``performMaintenance()``.
+    public func performFlush() throws(StorageError) -> Bool {
+        try maintain { (store) throws(StorageError) in try store.performFlush() }
+    }
+
+    /// Runs one compaction step of the current store; see ``performMaintenance()``.
+    public func performCompaction() throws(StorageError) -> Bool {
+        try maintain { (store) throws(StorageError) in try store.performCompaction() }
+    }
+
+    private func maintain(_ step: (any KeyValueStore) throws(StorageError) -> Bool) throws(StorageError) -> Bool {
         let store = current
         do throws(StorageError) {
-            return try store.performMaintenance()
+            return try step(store)
         } catch {
             let isGone = state.withLock { $0.isSwitching || $0.current !== store }
             if isGone { return false }

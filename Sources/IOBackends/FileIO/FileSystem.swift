@@ -133,6 +133,9 @@ public protocol File: AnyObject, Sendable {
     /// dirty pages, so a later success says nothing ("Can Applications Recover from fsync Failures?", ATC 2020).
     func sync() throws(FileIOError)
 
+    /// Asks the kernel to begin writing a range to the device, so that a later ``sync()`` is short. It promises nothing.
+    func startWriteback(at position: UInt64, count: Int)
+
     /// Sets the size; a longer file reads zeros in the new part. Not durable before ``sync()``.
     func truncate(to size: UInt64) throws(FileIOError)
 
@@ -166,6 +169,9 @@ public protocol FileMapping: AnyObject, Sendable {
 }
 
 extension File {
+    /// By default, does nothing.
+    public func startWriteback(at position: UInt64, count: Int) {}
+
     /// Returns nil: by default, a backend can't map files.
     public func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)? {
         nil

@@ -136,6 +136,10 @@ package final class PosixFile: File {
         try synchronize(.sync)
     }
 
+    package func startWriteback(at position: UInt64, count: Int) {
+        kernel.startWriteback(descriptor, at: off_t(clamping: position), count: off_t(count))
+    }
+
     private func synchronize(_ operation: FileIOError.Operation) throws(FileIOError) {
         _ = try retrying(operation, path) { fdatasync(descriptor) }
     }

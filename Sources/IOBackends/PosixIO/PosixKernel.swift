@@ -6,14 +6,19 @@ import Synchronization
 
 /// `RWF_DSYNC` of linux/fs.h: this one write returns when data and the metadata to read it back are on the device.
 private let writeFlagDataSync: Int32 = 0x2
+/// `SYNC_FILE_RANGE_WRITE` of fcntl.h: begin to write the dirty pages, and don't wait.
+private let rangeFlagWrite: UInt32 = 0x2
 
 final class PosixKernel: Sendable {
     private typealias VectorWrite =
         @convention(c) (Int32, UnsafePointer<iovec>?, Int32, off_t, Int32) -> Int
+    private typealias RangeSync = @convention(c) (Int32, off_t, off_t, UInt32) -> Int32
 
     /// pwritev2 of the C library. Looked up by name because Swift's Glibc module does not import it, and because an
     /// older library may not have it.
     private let vectorWrite: VectorWrite?
+    /// sync_file_range, looked up in the same way.
+    private let rangeSync: RangeSync?
     /// Cleared for good when the kernel or the file system refuses the flag.
     private let dataSyncWorks: Atomic<Bool>
     private let closeFailure = Mutex<FileIOError?>(nil)
@@ -23,6 +28,13 @@ final class PosixKernel: Sendable {
         // The C prototype in sys/uio.h is exactly this type.
         vectorWrite = symbol.map { unsafeBitCast($0, to: VectorWrite.self) }
         dataSyncWorks = Atomic(symbol != nil)
+        // The same holds for the prototype in fcntl.h.
+        rangeSync = dlsym(nil, "sync_file_range").map { unsafeBitCast($0, to: RangeSync.self) }
+    }
+
+    /// With this flag alone the call consumes no error of the writes: the next sync reports them.
+    func startWriteback(_ descriptor: Int32, at offset: off_t, count: off_t) {
+        _ = rangeSync?(descriptor, offset, count, rangeFlagWrite)
     }
 
     /// Writes with `RWF_DSYNC`.

@@ -1,4 +1,4 @@
-// The storage engine under test, with a maintenance thread and a throttle for writers when that thread falls behind. It
+// The storage engine under test, with its background threads and a throttle for writers when they fall behind. It
 // must never touch a folder that holds other files.
 import Base
 import FileIO
@@ -21,7 +21,8 @@ final class StorageSubject: Sendable {
     private let folder: String
     private let isClosing = Atomic<Bool>(false)
     private let failure = Mutex<StorageError?>(nil)
-    private let finished = Atomic<Bool>(false)
+    /// The background threads that have not ended.
+    private let running: Atomic<Int> = Atomic(0)
     private let verbCount = Atomic<UInt64>(0)
 
     private struct Log {
@@ -32,7 +33,7 @@ final class StorageSubject: Sendable {
 
     /// Shorter sleeps overshoot, so delays accumulate until they reach this length.
     private static let sleepNanosecondsMin: UInt64 = 200_000
-    /// Polling intervals of the maintenance thread and of blocked writers.
+    /// Polling intervals of the background threads and of blocked writers.
     private static let maintenanceSeconds = 0.001
     private static let brakeSeconds = 0.0001
     /// A writer that is blocked for this long gets an error.
@@ -107,7 +108,15 @@ final class StorageSubject: Sendable {
             throw LoadGenError.failed("the store in \(folder) could not be opened: \(error)")
         }
         log.withLock { $0.position = store.applied }
-        WorkerThread(name: "maintenance") { [self] in maintain() }
+        // As in a server, one thread flushes and one compacts.
+        running.store(2, ordering: .relaxed)
+        WorkerThread(name: "flush") { [self] in maintain { () throws(StorageError) in try store.performFlush() } }
+        WorkerThread(name: "compact") { [self] in
+            maintain { () throws(StorageError) in
+                guard let standalone else { return try store.performCompaction() }
+                return try standalone.performCompaction()
+            }
+        }
     }
 
     /// Writes a batch after all earlier ones.
@@ -140,22 +149,22 @@ final class StorageSubject: Sendable {
         return try store.performMaintenance()
     }
 
-    /// Stops the thread and closes the store. A store without a log is flushed first, or it would lose data.
+    /// Stops the threads and closes the store. A store without a log is flushed first, or it would lose data.
     func close() throws(StorageError) {
         defer {
             isClosing.store(true, ordering: .releasing)
-            while !finished.load(ordering: .acquiring) { MonotonicClock.sleep(seconds: Self.brakeSeconds) }
+            while running.load(ordering: .acquiring) > 0 { MonotonicClock.sleep(seconds: Self.brakeSeconds) }
             if let standalone { standalone.close() } else { store.close() }
         }
         if let failure = failure.withLock({ $0 }) { throw failure }
         if standalone == nil { try store.flush() }
     }
 
-    private func maintain() {
-        defer { finished.store(true, ordering: .releasing) }
+    private func maintain(_ step: () throws(StorageError) -> Bool) {
+        defer { running.subtract(1, ordering: .releasing) }
         while !isClosing.load(ordering: .acquiring) {
             do throws(StorageError) {
-                if try work() { continue }
+                if try step() { continue }
             } catch {
                 failure.withLock { $0 = error }
                 return

@@ -5,7 +5,8 @@ import Synchronization
 
 func sleepMilliseconds(_ milliseconds: Int) { usleep(UInt32(milliseconds * 1000)) }
 
-/// Forwards every call to another file system. While the gate is closed, syncs and durable writes of logs block.
+/// Forwards every call to another file system. While the gate is closed, syncs and durable writes of logs, or of
+/// the files with another suffix, block.
 final class GatedFileSystem: FileSystem {
     private let below: any FileSystem
     fileprivate let gate = Gate()
@@ -21,7 +22,12 @@ final class GatedFileSystem: FileSystem {
         }
     }
 
-    init(_ below: any FileSystem) { self.below = below }
+    private let suffix: String
+    let batchesGain: Bool
+
+    init(_ below: any FileSystem, suffix: String = ".log", batchesGain: Bool = false) {
+        (self.below, self.suffix, self.batchesGain) = (below, suffix, batchesGain)
+    }
 
     func close() { gate.isClosed.store(true, ordering: .releasing) }
     func open() { gate.isClosed.store(false, ordering: .releasing) }
@@ -31,7 +37,7 @@ final class GatedFileSystem: FileSystem {
 
     func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {
         let file = try below.open(path, mode, caching)
-        return path.hasSuffix(".log") ? GatedFile(file, gate) : file
+        return path.hasSuffix(suffix) ? GatedFile(file, gate) : file
     }
 
     func createDirectory(_ path: String) throws(FileIOError) { try below.createDirectory(path) }

@@ -27,11 +27,11 @@ public struct LSMOptions: Sendable, Hashable {
     ///
     /// With `arena` a memtable is one reservation. With the others each entry is an allocation of its own.
     public var allocator = AllocatorKind.arena
-    /// The largest target size of the first used level below level 0. Each deeper level's target is ten times larger.
+    /// The smallest target size of a level below level 0. Above that, each level's target is a tenth of the next.
     public var levelBaseBytes: UInt64 = 256 << 20
     /// Size at which a compaction begins the next table.
     public var tableBytes: UInt64 = 64 << 20
-    /// Tables in level 0 that make a compaction due.
+    /// Tables in level 0 that make a compaction due. ``LSMStore/performCompaction()`` may wait for twice as many.
     public var level0Trigger = 4
     /// The number of level 0 tables above which writers are throttled.
     public var level0Slow = 20

@@ -9,57 +9,78 @@ extension LSMStore {
     ///
     /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the memtable.
     public func performMaintenance() throws(StorageError) -> Bool {
-        try maintenance.withLock { (maintenance) throws(StorageError) in
-            superVersions.reclaim()
-            let view = currentSuperVersion()
-            if let failure = maintenance.failure {
-                if view.sealed.isEmpty, maintenance.job == nil { return false }
+        if try performFlush() { return true }
+        return try compactionStep(gathersLevel0: false)
+    }
+
+    /// Runs one compaction step beside the flushes of another thread; returns false if there is nothing to do now.
+    ///
+    /// If writes have arrived since the last call, level 0 may grow to twice its usual size first. Each byte of the
+    /// level below is then rewritten half as often.
+    public func performCompaction() throws(StorageError) -> Bool {
+        superVersions.reclaim()
+        return try compactionStep(gathersLevel0: true)
+    }
+
+    private func compactionStep(gathersLevel0: Bool) throws(StorageError) -> Bool {
+        try compaction.withLock { (compaction) throws(StorageError) in
+            let sequence = lastSequence
+            let isWritten = exchange(&compaction.seenSequence, with: sequence) != sequence
+            if let failure {
+                if compaction.job == nil { return false }
                 throw failure
             }
-            if let oldest = view.sealed.first {
-                if maintenance.flushLacksSpace, try purgeStep(&maintenance) { return true }
-                try writeOut(oldest, &maintenance)
-                return true
-            }
-            if mayWait { return false }
-            if maintenance.job != nil {
+            if mayWait || flushLacksSpace.load(ordering: .relaxed) { return false }
+            if compaction.job != nil {
                 // Other writers may have taken the space that the compaction began with.
                 if let space = diskSpace, space.freeBytes < space.reserveBytes {
-                    maintenance.job.take()?.abandon()
+                    compaction.job.take()?.abandon()
                 } else {
-                    try advance(&maintenance)
+                    try advance(&compaction)
                 }
                 return true
             }
-            if maintenance.compactionPause > 0 {
-                maintenance.compactionPause -= 1
+            if compaction.pause > 0 {
+                compaction.pause -= 1
                 return false
             }
-            return try beginNextWork(view.version, &maintenance)
+            return try beginNextWork(gathersLevel0: gathersLevel0 && isWritten, &compaction)
         }
     }
 
+    /// While writes arrive, level 0 may grow to this multiple of its usual size.
+    private static let gatherFactor: Double = 2
+
+    private func dueCompaction(_ version: Version, gathersLevel0: Bool) -> CompactionPlan? {
+        let plan = CompactionPlan.next(version, options: options)
+        guard gathersLevel0, let plan, plan.level == 0, !plan.isMove(in: version, options: options),
+            hasRoom(toRewrite: plan.inputBytes * UInt64(Self.gatherFactor), in: directory, fileSystem)
+        else { return plan }
+        return CompactionPlan.next(version, options: options, level0Factor: Self.gatherFactor)
+    }
+
     /// Begins a compaction, or frees disk space, or seals a memtable for its deletes. Returns false if none is due.
-    private func beginNextWork(_ version: Version, _ maintenance: inout Maintenance) throws(StorageError) -> Bool {
-        let due = CompactionPlan.next(version, options: options)
-        let plan = due ?? planForDeletes(version, &maintenance)
+    private func beginNextWork(gathersLevel0: Bool, _ compaction: inout Compaction) throws(StorageError) -> Bool {
+        let version = currentSuperVersion().version
+        let due = dueCompaction(version, gathersLevel0: gathersLevel0)
+        let plan = due ?? planForDeletes(version, &compaction)
         let fits = plan.map {
             $0.isMove(in: version, options: options) || hasRoom(toRewrite: $0.inputBytes, in: directory, fileSystem)
         }
         compactionLacksSpace.store(due != nil && fits == false, ordering: .relaxed)
         if let plan, fits == true {
-            try begin(plan, version, &maintenance)
+            try begin(plan, version, &compaction)
             return true
         }
         // Calls with work don't advance the pace, so the check stays due until a purge has ended.
-        if maintenance.pace.isSpaceCheckDue {
+        if compaction.pace.isSpaceCheckDue {
             let isTight = diskSpace?.using(UInt64(memory.unwrittenBytes)).isTight == true
-            if isTight || fits == false, try purgeStep(&maintenance) { return true }
-            if isTight, sealForSpace(&maintenance) { return true }
+            if isTight || fits == false, try purgeStep(&compaction) { return true }
+            if isTight, sealForSpace(&compaction) { return true }
         }
-        maintenance.purge.noteIdleCall()
-        guard maintenance.pace.endsPeriod(at: lastSequence) else { return false }
-        return sealForDeletes(version, isQuiet: maintenance.pace.isQuiet(at: lastSequence))
+        compaction.purge.noteIdleCall()
+        guard compaction.pace.endsPeriod(at: lastSequence) else { return false }
+        return sealForDeletes(version, isQuiet: compaction.pace.isQuiet(at: lastSequence))
     }
 
     /// Postpones or resumes compaction.
@@ -79,43 +100,68 @@ extension LSMStore {
     /// While compaction is postponed, level 0 may grow to this multiple of `level0Trigger`.
     private static var putOffFactor: Int { 2 }
 
-    /// Flushes, then compacts a key range down to the deepest level. Rewritten tables lose versions no reader can see.
+    /// Flushes, then compacts a key range down to the deepest level. There it loses the versions that no reader can see.
     ///
     /// The range includes `from` and excludes `to`; nil means no end.
     public func compact(from: [UInt8] = [], to: [UInt8]? = nil) throws(StorageError) {
         try flush()
+        let firstNew = nextFileNumber.load(ordering: .relaxed)
         for level in 0..<Version.levelCount - 1 {
             var more = true
             while more {
-                more = try maintenance.withLock { (maintenance) throws(StorageError) in
-                    if let failure = maintenance.failure { throw failure }
-                    while maintenance.job != nil { try advance(&maintenance) }
+                more = try compaction.withLock { (compaction) throws(StorageError) in
+                    if let failure { throw failure }
+                    while compaction.job != nil { try advance(&compaction) }
                     let version = currentSuperVersion().version
                     guard let plan = CompactionPlan.range(version, level: level, from: from, to: to, options: options)
                     else { return false }
-                    try begin(plan, version, &maintenance)
-                    while maintenance.job != nil { try advance(&maintenance) }
+                    try begin(plan, version, &compaction)
+                    while compaction.job != nil { try advance(&compaction) }
                     return true
                 }
             }
         }
+        while try rewriteOldBottomTable(from: from, to: to, before: firstNew) {}
     }
 
-    private func begin(
-        _ plan: CompactionPlan, _ version: Version, _ maintenance: inout Maintenance
-    ) throws(StorageError) {
-        if plan.isMove(in: version, options: options) { return try move(plan, &maintenance) }
-        let space = TableSpace(
-            directory: directory, fileSystem: fileSystem, options: options, store: maintenance.state.store,
-            cache: cache)
-        do throws(StorageError) {
-            maintenance.job = try CompactionJob(plan, version: version, snapshots: snapshots.all, space: space)
-        } catch {
-            try fail(error, &maintenance)
+    /// Rewrites one table of the deepest level that may still hold versions for snapshots that have ended. Only such a
+    /// table has sequences. Returns false if there is none with a number below `number`.
+    private func rewriteOldBottomTable(from: [UInt8], to: [UInt8]?, before number: UInt64) throws(StorageError) -> Bool
+    {
+        try compaction.withLock { (compaction) throws(StorageError) in
+            if let failure { throw failure }
+            while compaction.job != nil { try advance(&compaction) }
+            let (version, last) = (currentSuperVersion().version, Version.levelCount - 1)
+            let table = version.levels[last].first {
+                $0.metadata.number < number && $0.metadata.sequenceMax > 0 && $0.metadata.overlaps(from: from, to: to)
+            }
+            guard let table else { return false }
+            try beginJob(
+                CompactionPlan(level: last, outputLevel: last, inputs: [table], overlapping: []), version, &compaction)
+            while compaction.job != nil { try advance(&compaction) }
+            // On a full disk the table stays.
+            return currentSuperVersion().version.levels[last].allSatisfy { $0 !== table }
         }
     }
 
-    private func move(_ plan: CompactionPlan, _ maintenance: inout Maintenance) throws(StorageError) {
+    private func begin(
+        _ plan: CompactionPlan, _ version: Version, _ compaction: inout Compaction
+    ) throws(StorageError) {
+        if plan.isMove(in: version, options: options) { return try move(plan) }
+        try beginJob(plan, version, &compaction)
+    }
+
+    private func beginJob(
+        _ plan: CompactionPlan, _ version: Version, _ compaction: inout Compaction
+    ) throws(StorageError) {
+        do throws(StorageError) {
+            compaction.job = try CompactionJob(plan, version: version, snapshots: snapshots.all, space: space)
+        } catch {
+            try fail(error, &compaction)
+        }
+    }
+
+    private func move(_ plan: CompactionPlan) throws(StorageError) {
         var edit = VersionEdit()
         var installed: [PlacedTable] = []
         for table in plan.inputs {
@@ -126,58 +172,50 @@ extension LSMStore {
         }
         edit.removed = plan.inputs.map { $0.metadata.number }
         let removed = edit.removed
-        try publish(edit, adding: [], &maintenance) { view in
+        try publish(edit, adding: []) { view in
             view.with(version: view.version.applying(adding: installed, removing: removed))
         }
     }
 
-    private func advance(_ maintenance: inout Maintenance) throws(StorageError) {
-        var number = maintenance.state.nextNumber
+    private func advance(_ compaction: inout Compaction) throws(StorageError) {
         let isDone: Bool?
         do throws(StorageError) {
-            isDone = try maintenance.job?.step {
-                number += 1
-                return number - 1
-            }
-            maintenance.state.nextNumber = number
+            isDone = try compaction.job?.step(takeFileNumber)
         } catch {
-            maintenance.state.nextNumber = number
-            maintenance.job.take()?.abandon()
-            return try fail(error, &maintenance)
+            compaction.job.take()?.abandon()
+            return try fail(error, &compaction)
         }
-        if isDone == true, let job = maintenance.job.take() { try install(job, &maintenance) }
+        if isDone == true, let job = compaction.job.take() { try install(job) }
     }
 
-    private func install(_ job: consuming CompactionJob, _ maintenance: inout Maintenance) throws(StorageError) {
-        try replace(job.plan.inputs + job.plan.overlapping, with: job.outputs, in: job.plan.outputLevel, &maintenance)
+    private func install(_ job: consuming CompactionJob) throws(StorageError) {
+        try replace(job.plan.inputs + job.plan.overlapping, with: job.outputs, in: job.plan.outputLevel)
     }
 
     /// Publishes new tables in place of others, and removes the files of those.
-    func replace(
-        _ inputs: [Table], with outputs: [Table], in level: Int, _ maintenance: inout Maintenance
-    ) throws(StorageError) {
+    func replace(_ inputs: [Table], with outputs: [Table], in level: Int) throws(StorageError) {
         var edit = VersionEdit()
         edit.added = outputs.map { $0.metadata }
         edit.removed = inputs.map { $0.metadata.number }
         let removed = edit.removed
         let installed = outputs.map { PlacedTable(level: level, table: $0) }
-        try publish(edit, adding: outputs, &maintenance) { view in
+        try publish(edit, adding: outputs) { view in
             view.with(version: view.version.applying(adding: installed, removing: removed))
         }
-        maintenance.compactedBytes += outputs.fileBytes
+        maintenance.withLock { $0.compactedBytes += outputs.fileBytes }
         // Readers hold the files open; a name that can't be removed now goes when the store is opened again.
         for number in removed { try? fileSystem.remove(path(.table(number))) }
     }
 
     /// A full disk only pauses compaction, unless a sync reported it. Anything else ends all writing.
     private func fail(
-        _ error: StorageError, _ maintenance: inout Maintenance
+        _ error: StorageError, _ compaction: inout Compaction
     ) throws(StorageError) {
         if error.isOnlyLackOfSpace {
-            maintenance.compactionPause = Self.compactionPauseCalls
+            compaction.pause = Self.compactionPauseCalls
             return
         }
-        stop(error, &maintenance)
+        stop(error)
         throw error
     }
 

@@ -5,21 +5,23 @@ internal import Synchronization
 
 /// Remembers a search for deletes that found nothing, so that an idle store does not repeat it.
 struct DeleteSearch: Equatable, Sendable {
+    let generation: UInt64
     let isQuiet: Bool
     let oldestSnapshot: UInt64?
 }
 
 extension LSMStore {
     /// The next compaction that deletes make due, if any.
-    func planForDeletes(_ version: Version, _ maintenance: inout Maintenance) -> CompactionPlan? {
+    func planForDeletes(_ version: Version, _ compaction: inout Compaction) -> CompactionPlan? {
         let living: [UInt64] = snapshots.all
         let search: DeleteSearch = DeleteSearch(
-            isQuiet: maintenance.pace.isQuiet(at: lastSequence), oldestSnapshot: living.first)
-        guard search != maintenance.emptySearch else { return nil }
+            generation: version.generation, isQuiet: compaction.pace.isQuiet(at: lastSequence),
+            oldestSnapshot: living.first)
+        guard search != compaction.emptySearch else { return nil }
         let plan: CompactionPlan? = CompactionPlan.forDeletes(
             version, rule: DeleteRule(version, isQuiet: search.isQuiet), stripes: SnapshotStripes(living),
             options: options)
-        if plan == nil { maintenance.emptySearch = search }
+        if plan == nil { compaction.emptySearch = search }
         return plan
     }
 

@@ -7,28 +7,57 @@ internal import Synchronization
 extension LSMStore {
     /// Writes all applied entries to tables; they are durable on return.
     public func flush() throws(StorageError) {
-        try maintenance.withLock { (maintenance) throws(StorageError) in
-            if let failure = maintenance.failure { throw failure }
+        try whileFlushing { () throws(StorageError) in
             let reached = try writer.withLock { (writer) throws(StorageError) -> SealedMemTable in
+                if let failure = writer.failure { throw failure }
                 if !writer.active.list.isEmpty { try seal(&writer, roomFor: 0) }
                 return SealedMemTable(
                     table: writer.active, applied: writer.applied, lastSequence: writer.sequence)
             }
             // Memtables sealed later are newer than `reached`; this call leaves them to maintenance.
             while let oldest = currentSuperVersion().sealed.first, oldest.lastSequence <= reached.lastSequence {
-                try writeOut(oldest, &maintenance)
+                try writeOut(oldest)
             }
-            if maintenance.state.applied.index < reached.applied.index {
+            if flushed.index < reached.applied.index {
                 // Entries without operations moved the position only.
-                try publish(edit(upTo: reached, adding: []), adding: [], &maintenance) { view in view }
+                try publish(edit(upTo: reached, adding: []), adding: []) { view in view }
                 publishFlushed(reached.applied)
             }
         }
     }
 
-    func writeOut(_ oldest: SealedMemTable, _ maintenance: inout Maintenance) throws(StorageError) {
+    /// Flushes one sealed memtable; returns false if there is none. A compaction may run beside it.
+    public func performFlush() throws(StorageError) -> Bool {
+        superVersions.reclaim()
+        guard sealedCount.load(ordering: .relaxed) > 0 else { return false }
+        if let failure { throw failure }
+        if flushLacksSpace.load(ordering: .relaxed),
+            try compaction.withLock({ (compaction) throws(StorageError) in try purgeStep(&compaction) })
+        {
+            return true
+        }
+        try whileFlushing { () throws(StorageError) in
+            if let failure { throw failure }
+            if let oldest = currentSuperVersion().sealed.first { try writeOut(oldest) }
+        }
+        // Now that nothing here refers to the memtable, its memory can go.
+        superVersions.reclaim()
+        return true
+    }
+
+    /// If a flush finds no space, the compaction under way gives its own up.
+    private func whileFlushing(_ body: () throws(StorageError) -> Void) throws(StorageError) {
+        do throws(StorageError) {
+            try flushing.withLock { (_) throws(StorageError) in try body() }
+        } catch {
+            if flushLacksSpace.load(ordering: .relaxed) { compaction.withLock { $0.job.take()?.abandon() } }
+            throw error
+        }
+    }
+
+    private func writeOut(_ oldest: SealedMemTable) throws(StorageError) {
         var memtables = [oldest]
-        if maintenance.flushLacksSpace {
+        if flushLacksSpace.load(ordering: .relaxed) {
             let (active, deletes) = writer.withLock { ($0.active, $0.counts.deletes) }
             if deletes > 0 { _ = sealEarly(active) }
             memtables = currentSuperVersion().sealed
@@ -37,18 +66,18 @@ extension LSMStore {
         // Nothing is freed before its deletes are flushed, so a flush may always take half of what is left.
         let space = options.leavesSpaceForLogs ? diskSpace : nil
         let bytesMax = space.map { max($0.freeBytes(beyond: $0.reserveBytes / 4), $0.freeBytes / 2) } ?? .max
+        defer { writtenOut.store(0, ordering: .relaxed) }
         let tables: [Table]
         do throws(StorageError) {
-            tables = try writeTable(level: 0, &maintenance) { (builder) throws(StorageError) in
+            tables = try writeTable(level: 0) { (builder) throws(StorageError) in
                 try add(memtables.map(\.table), to: &builder, bytesMax: bytesMax)
             }
-            maintenance.flushLacksSpace = false
+            flushLacksSpace.store(false, ordering: .relaxed)
         } catch {
-            maintenance.flushLacksSpace = error.isOnlyLackOfSpace
-            if error.isOnlyLackOfSpace { maintenance.job.take()?.abandon() }
+            flushLacksSpace.store(error.isOnlyLackOfSpace, ordering: .relaxed)
             throw error
         }
-        try publish(edit(upTo: newest, adding: tables.map(\.metadata)), adding: tables, &maintenance) { view in
+        try publish(edit(upTo: newest, adding: tables.map(\.metadata)), adding: tables) { view in
             SuperVersion(
                 active: view.active, sealed: Array(view.sealed.dropFirst(count)),
                 version: view.version.applying(adding: tables.map { PlacedTable(level: 0, table: $0) }, removing: []))
@@ -66,12 +95,9 @@ extension LSMStore {
 
     /// Writes a new table, then syncs the file and the directory. Returns no table if `fill` adds no entry.
     func writeTable(
-        level: Int, _ maintenance: inout Maintenance, _ fill: (inout TableBuilder) throws(StorageError) -> Void
+        level: Int, _ fill: (inout TableBuilder) throws(StorageError) -> Void
     ) throws(StorageError) -> [Table] {
-        let (number, store) = (maintenance.state.nextNumber, maintenance.state.store)
-        maintenance.state.nextNumber += 1
-        let space = TableSpace(
-            directory: directory, fileSystem: fileSystem, options: options, store: store, cache: cache)
+        let number = takeFileNumber()
         var tables: [Table] = []
         // Recovery removes it too; this only gives the space back early, so its own failure changes nothing.
         defer { if tables.isEmpty { try? fileSystem.remove(space.path(number)) } }
@@ -82,12 +108,12 @@ extension LSMStore {
             if builder.isEmpty { return [] }
             let metadata = TableMetadata(number: number, level: level, summary: try builder.finish())
             try disk { () throws(FileIOError) in try fileSystem.syncDirectory(directory) }
-            tables = [try Table(file, metadata: metadata, store: store, cache: cache)]
+            tables = [try Table(file, metadata: metadata, store: space.store, cache: cache)]
             return tables
         } catch {
             // A failed sync may have lost pages of other files and names as well; see FileIO's File.sync().
             if case .io(let cause) = error, cause.operation == .sync || cause.operation == .syncDirectory {
-                stop(error, &maintenance)
+                stop(error)
             }
             throw error
         }
@@ -100,7 +126,6 @@ extension LSMStore {
         var rule = GarbageRule(stripes)
         let deletes = SurvivingDeletes(memtables.compactMap { $0.deletes.fragments }, stripes) { _, _ in false }
         let hasDeletes = !deletes.isEmpty
-        defer { writtenOut.store(0, ordering: .relaxed) }
         var merge = RunMerge(memtables: memtables, tables: [], keepsBlocks: false)
         try merge.seekToFirst()
         while merge.isValid {
@@ -119,11 +144,21 @@ extension LSMStore {
 
     /// Makes an edit durable, then visible.
     func publish(
-        _ edit: VersionEdit, adding tables: [Table], _ maintenance: inout Maintenance,
-        _ install: (SuperVersion) -> SuperVersion
+        _ edit: VersionEdit, adding tables: [Table], _ install: (SuperVersion) -> SuperVersion
+    ) throws(StorageError) {
+        try maintenance.withLock { (maintenance) throws(StorageError) in
+            if let failure = maintenance.failure { throw failure }
+            try record(edit, adding: tables, &maintenance)
+            replaceSuperVersion(install)
+        }
+        superVersions.reclaim()
+    }
+
+    private func record(
+        _ edit: VersionEdit, adding tables: [Table], _ maintenance: inout Maintenance
     ) throws(StorageError) {
         var edit = edit
-        edit.nextNumber = maintenance.state.nextNumber
+        edit.nextNumber = nextFileNumber.load(ordering: .relaxed)
         var next = maintenance.state
         next.apply(edit)
         do throws(StorageError) {
@@ -143,9 +178,6 @@ extension LSMStore {
             throw error
         }
         maintenance.state = next
-        maintenance.emptySearch = nil
-        replaceSuperVersion(install)
-        superVersions.reclaim()
     }
 
     /// Writes the state into a new manifest and points CURRENT to it.
@@ -153,8 +185,8 @@ extension LSMStore {
         _ state: inout ManifestState, _ maintenance: inout Maintenance
     ) throws(StorageError) {
         let old = maintenance.manifest.number
-        let number = state.nextNumber
-        state.nextNumber += 1
+        let number = takeFileNumber()
+        state.nextNumber = number + 1
         maintenance.state.nextNumber = state.nextNumber
         let manifest = try Manifest(creating: number, state: state, directory: directory, fileSystem: fileSystem)
         try disk { () throws(FileIOError) in
@@ -170,7 +202,9 @@ extension LSMStore {
     }
 
     /// Ends all writing: what the disk holds is no longer known, and a later success would prove nothing.
-    func stop(_ error: StorageError, _ maintenance: inout Maintenance) {
+    func stop(_ error: StorageError) { maintenance.withLock { stop(error, &$0) } }
+
+    private func stop(_ error: StorageError, _ maintenance: inout Maintenance) {
         maintenance.failure = error.ofLaterWrites
         writer.withLock { $0.failure = error.ofLaterWrites }
     }

@@ -22,20 +22,32 @@ extension LSMStore {
         return values
     }
 
+    /// Reads the blocks of the first 128 keys into the cache with one batch, on a backend that gains from batches.
+    public func prefetch(_ keys: [[UInt8]]) {
+        guard keys.count > 1, fileSystem.batchesGain else { return }
+        // The key's own read reports an error.
+        try? fetch(keys.prefix(Self.groupMax), currentSuperVersion(), sequence: lastSequence)
+    }
+
     /// The most blocks in one I/O batch: half a megabyte at the default block size.
     private static var groupMax: Int { 128 }
+    /// A batch takes no further block once it has this many bytes.
+    private static var groupBytesMax: Int { 1 << 20 }
 
     /// Prefetches each key's first candidate block into the cache. After a filter's false positive or a failed block
     /// read, the key's own lookup reads the block that it needs and reports any error.
     private func fetch(_ keys: ArraySlice<[UInt8]>, _ view: SuperVersion, sequence: UInt64) throws(StorageError) {
         var reads: [BlockRead] = []
-        for key in keys {
+        var bytes = 0
+        for key in keys where bytes < Self.groupBytesMax {
             let read = try key.withRawBytes { (key) throws(StorageError) -> BlockRead? in
                 let hash = keyHash(key)
                 guard case .absent = view.recent(key, hash: hash, sequence: sequence) else { return nil }
                 return try view.version.missingBlock(key, hash: hash)
             }
-            if let read, !reads.contains(where: { $0.isSame(as: read) }) { reads.append(read) }
+            guard let read, !reads.contains(where: { $0.isSame(as: read) }) else { continue }
+            reads.append(read)
+            bytes += Int(read.handle.size)
         }
         guard reads.count > 1 else { return }
         var memory: [UnsafeMutableRawBufferPointer] = []

@@ -21,11 +21,11 @@ extension LSMStore {
         return rate == 0 ? 0 : UInt64(max(0, bytes)) &* rate >> Self.delayFraction
     }
 
-    /// While a sealed memtable is being flushed, the active one may grow by 1/16 of the bytes flushed so far. About
-    /// one full memtable is in memory as long as the disk keeps up. Writers within that allowance are not delayed here.
+    /// While a sealed memtable is being flushed, the active one may fill up to half, and by half of the bytes flushed so
+    /// far. So writers are delayed only if they would fill it before the flush ends.
     /// - Parameter filled: bytes in the active memtable.
     func paceOverlap(filled: Int) {
-        let allowed = options.memtableBytes / Self.overlapStart + writtenOut.load(ordering: .relaxed) / Self.overlap
+        let allowed = (options.memtableBytes + writtenOut.load(ordering: .relaxed)) / 2
         let excess = max(0, filled - allowed - options.overlapBytes)
         // 1 ns per byte for each 4 KiB of excess. This feedback converges on the allowed write rate.
         let perByte = min(UInt64(excess >> 12), Self.overlapDelayLimit(filled: filled, of: options.memtableBytes))
@@ -40,9 +40,6 @@ extension LSMStore {
         return overlapDelayGentle + (overlapDelayMax - overlapDelayGentle) * beyond / UInt64(half)
     }
 
-    private static var overlap: Int { 16 }
-    /// Writers may fill 1/64 of a memtable before the flush starts, because the background thread may be busy.
-    private static var overlapStart: Int { 64 }
     /// Nanoseconds a byte: 32 MB/s.
     private static var overlapDelayGentle: UInt64 { 32 }
     /// Nanoseconds a byte: 2 MB/s, as under the greatest compaction debt.
@@ -54,17 +51,17 @@ extension LSMStore {
         return LevelTargets(version, options: options).debt(of: version)
     }
 
-    /// 0 while a memtable waits for its flush. Otherwise it falls from 1 to 0 as level 0 grows to twice
-    /// ``LSMOptions/level0Trigger``, or the debt to where writers are throttled.
+    /// 0 while a memtable waits for its flush. Otherwise it falls from 1 to 0 as level 0 grows from twice to
+    /// four times ``LSMOptions/level0Trigger``, or the debt to where writers are throttled.
     public var maintenanceSlack: Double {
         guard sealedCount.load(ordering: .relaxed) == 0, delayPerByte.load(ordering: .relaxed) == 0 else { return 0 }
-        let byFiles = 2 - Double(level0Count.load(ordering: .relaxed)) / Double(max(1, options.level0Trigger))
+        let byFiles = 2 - Double(level0Count.load(ordering: .relaxed)) / Double(2 * max(1, options.level0Trigger))
         let byDebt = 2 - 2 * Double(compactionDebtBytes) / softDebtBytes
         return max(0, min(1, byFiles, byDebt))
     }
 
     /// The debt above which writers are throttled.
-    private var softDebtBytes: Double { Double(options.levelBaseBytes) * 4 }
+    private var softDebtBytes: Double { Double(options.levelBaseBytes) * 8 }
 
     /// The number of fractional bits in `delayPerByte`.
     private static var delayFraction: UInt64 { 10 }

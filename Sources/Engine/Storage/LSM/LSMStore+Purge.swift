@@ -38,18 +38,22 @@ extension LSMStore {
     var diskSpace: DiskSpace? { try? fileSystem.space(at: directory) }
 
     /// Seals the active memtable if a purge may gain from what it deletes or replaces. Returns whether it did.
-    func sealForSpace(_ maintenance: inout Maintenance) -> Bool {
+    func sealForSpace(_ compaction: inout Compaction) -> Bool {
         let (table, deletes) = writer.withLock { ($0.active, $0.counts.deletes) }
         guard deletes > 0 || table.list.usedBytes > options.memtableBytes / 4 else { return false }
-        return maintenance.purge.maySeal() && sealEarly(table)
+        return compaction.purge.maySeal() && sealEarly(table)
     }
 
     /// Visits one table, and purges it if that pays. Returns false if no visit is due.
-    func purgeStep(_ maintenance: inout Maintenance) throws(StorageError) -> Bool {
-        let (version, sequence) = (currentSuperVersion().version, maintenance.state.lastSequence)
-        guard maintenance.job == nil, let scratch = diskSpace?.scratchBytes,
+    func purgeStep(_ compaction: inout Compaction) throws(StorageError) -> Bool {
+        try flushing.withLock { (_) throws(StorageError) in try visitNextTable(&compaction) }
+    }
+
+    private func visitNextTable(_ compaction: inout Compaction) throws(StorageError) -> Bool {
+        let (version, sequence) = (currentSuperVersion().version, maintenance.withLock { $0.state.lastSequence })
+        guard compaction.job == nil, let scratch = diskSpace?.scratchBytes,
             SnapshotStripes(snapshots.all).isSeenByAll(sequence),
-            let number = maintenance.purge.next(in: version, sequence: sequence, scratchBytes: scratch)
+            let number = compaction.purge.next(in: version, sequence: sequence, scratchBytes: scratch)
         else { return false }
         guard let purge = Purge(table: number, in: version, joiningUpTo: min(scratch, options.tableBytes) / 2) else {
             return true
@@ -61,24 +65,24 @@ extension LSMStore {
             // Joining small tables keeps level 0 short while no compaction runs.
             if purge.inputs.count == 1, dead <= bytes / Self.deadPartMin, try !purge.blocksOthers() { return true }
             if bytes - dead <= scratch {
-                try carryOut(purge, bytesMax: scratch, &maintenance)
+                try carryOut(purge, bytesMax: scratch)
             } else {
-                maintenance.purge.postpone(until: bytes - dead)
+                compaction.purge.postpone(until: bytes - dead)
             }
         } catch {
             guard error.isOnlyLackOfSpace else {
-                stop(error, &maintenance)
+                stop(error)
                 throw error
             }
-            maintenance.purge.postpone(until: scratch + scratch / 8 + 1)
+            compaction.purge.postpone(until: scratch + scratch / 8 + 1)
         }
         return true
     }
 
-    private func carryOut(_ purge: Purge, bytesMax: UInt64, _ maintenance: inout Maintenance) throws(StorageError) {
-        let outputs = try writeTable(level: purge.level, &maintenance) { (builder) throws(StorageError) in
+    private func carryOut(_ purge: Purge, bytesMax: UInt64) throws(StorageError) {
+        let outputs = try writeTable(level: purge.level) { (builder) throws(StorageError) in
             guard try purge.copy(to: &builder, bytesMax: bytesMax) else { throw .exceedsScratchSpace(in: directory) }
         }
-        try replace(purge.inputs, with: outputs, in: purge.level, &maintenance)
+        try replace(purge.inputs, with: outputs, in: purge.level)
     }
 }

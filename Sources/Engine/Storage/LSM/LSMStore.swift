@@ -16,15 +16,23 @@ internal import Synchronization
 /// succeeds and a paused compaction resumes by itself. Any other error of a compaction or a manifest write makes the
 /// store read-only until it is reopened. So does a failed sync, even for lack of space.
 ///
-/// Locks, in the order in which they may be taken: maintenance, writer, superVersions and positions (both leaves).
-/// Point reads take none of these, unless all 64 reader slots are in use: see SuperVersions.
+/// Locks, in the order in which they may be taken: compaction, flushing, maintenance, writer, superVersions and
+/// positions (both leaves). Point reads take none of these, unless all 64 reader slots are in use: see SuperVersions.
 public final class LSMStore: KeyValueStore {
     let directory: String
     let fileSystem: any FileSystem
     let options: LSMOptions
     let pages: PageSource
     let writer: Mutex<Writer>
+    let compaction: Mutex<Compaction> = Mutex(Compaction())
+    /// Held while a table for level 0 is written, because that level is ordered by the tables' numbers.
+    let flushing: Mutex<Void> = Mutex(())
     let maintenance: Mutex<Maintenance>
+    /// Where new tables go.
+    let space: TableSpace
+    let nextFileNumber: Atomic<UInt64>
+    /// The last flush found no space. The next one merges all memtables, so that newer deletes make it smaller.
+    let flushLacksSpace: Atomic<Bool> = Atomic(false)
     let superVersions: SuperVersions
     private let positions: Mutex<Positions>
     private let visibleSequence: Atomic<UInt64>
@@ -56,7 +64,20 @@ public final class LSMStore: KeyValueStore {
         var failure: StorageError?
     }
 
-    /// The state of the thread that runs maintenance.
+    /// The state of the thread that compacts.
+    struct Compaction: ~Copyable, Sendable {
+        var job: CompactionJob?
+        /// Calls left before compaction is tried again after the disk was full.
+        var pause: Int = 0
+        var pace: WritePace = WritePace()
+        /// The store's sequence at the last call.
+        var seenSequence: UInt64 = 0
+        /// The last search for deletes, if it found nothing.
+        var emptySearch: DeleteSearch?
+        var purge: PurgeRound = PurgeRound()
+    }
+
+    /// What flushes and compactions share. Its lock is held while the manifest is written, but not while a table is.
     struct Maintenance: ~Copyable, Sendable {
         var manifest: Manifest
         var state: ManifestState
@@ -65,18 +86,8 @@ public final class LSMStore: KeyValueStore {
         var failure: StorageError?
         /// Tables whose edit failed; removed once a new manifest makes sure that nothing names them.
         var orphans: [UInt64] = []
-        /// The compaction under way.
-        var job: CompactionJob?
-        /// Calls left before compaction is tried again after the disk was full.
-        var compactionPause = 0
         /// Bytes that compactions have written since the store was opened.
         var compactedBytes: UInt64 = 0
-        var pace: WritePace = WritePace()
-        /// The last search for deletes, if it found nothing and the tables have not changed since.
-        var emptySearch: DeleteSearch?
-        var purge: PurgeRound = PurgeRound()
-        /// The last flush found no space. The next one merges all memtables, so that newer deletes make it smaller.
-        var flushLacksSpace: Bool = false
         var lock: any DirectoryLock
 
         init(manifest: Manifest, state: ManifestState, lock: any DirectoryLock) {
@@ -101,6 +112,9 @@ public final class LSMStore: KeyValueStore {
         self.options = options
         self.pages = pages
         self.cache = cache
+        space = TableSpace(
+            directory: directory, fileSystem: fileSystem, options: options, store: state.store, cache: cache)
+        nextFileNumber = Atomic(state.nextNumber)
         writer = Mutex(Writer(active: active, sequence: state.lastSequence, applied: state.applied))
         superVersions = SuperVersions(SuperVersion(active: active, sealed: [], version: version))
         positions = Mutex(Positions(applied: state.applied, flushed: state.applied))
@@ -123,13 +137,22 @@ public final class LSMStore: KeyValueStore {
 
     /// Releases the directory lock without flushing. Running reads finish; later writes fail.
     public func close() {
-        maintenance.withLock { state in
-            state.failure = .readOnly("the store was closed")
-            state.job.take()?.abandon()
-            state.lock.release()
+        compaction.withLock { compaction in
+            compaction.job.take()?.abandon()
+            flushing.withLock { _ in
+                maintenance.withLock { state in
+                    state.failure = .readOnly("the store was closed")
+                    state.lock.release()
+                }
+                writer.withLock { $0.failure = .readOnly("the store was closed") }
+            }
         }
-        writer.withLock { $0.failure = .readOnly("the store was closed") }
     }
+
+    /// Why writing has stopped for good. Reading it never waits for the disk.
+    var failure: StorageError? { writer.withLock { $0.failure } }
+
+    func takeFileNumber() -> UInt64 { nextFileNumber.add(1, ordering: .relaxed).oldValue }
 
     /// Retains the super version for iterators and other long reads. Call it before reading `lastSequence`.
     func currentSuperVersion() -> SuperVersion {

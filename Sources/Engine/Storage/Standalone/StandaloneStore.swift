@@ -40,7 +40,8 @@ public struct StandaloneOptions: Sendable, Hashable {
 /// If the disk is too full to reserve space, for example for a log segment, the write may be retried. An error later in
 /// the write makes the store read-only until it is reopened. That includes a hash log that fails to apply it.
 ///
-/// Any thread may write and read. One background thread calls ``performMaintenance()``.
+/// Any thread may write and read. One background thread calls ``performMaintenance()``. Under heavy writes two are
+/// faster: one for ``performFlush()`` and one for ``performCompaction()``.
 public final class StandaloneStore: Sendable {
     /// The largest encoded batch, in bytes.
     public static let batchBytesMax = 1 << 30
@@ -234,6 +235,15 @@ public final class StandaloneStore: Sendable {
     public func performMaintenance() throws(StorageError) -> Bool {
         if try trim() { return true }
         return try engine.performMaintenance()
+    }
+
+    /// Writes one full memtable out; false when there is none.
+    public func performFlush() throws(StorageError) -> Bool { try engine.performFlush() }
+
+    /// Does one unit of the other background work; false when none is due.
+    public func performCompaction() throws(StorageError) -> Bool {
+        if try trim() { return true }
+        return try engine.performCompaction()
     }
 
     /// Gives back log segments that the engine no longer needs; false when there is none.

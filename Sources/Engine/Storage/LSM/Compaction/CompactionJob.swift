@@ -1,10 +1,10 @@
 // A running compaction. It merges its tables in bounded steps, so that maintenance can flush in between. Until the
-// whole result is published, recovery removes the outputs as garbage. Only the thread that holds the maintenance lock
+// whole result is published, recovery removes the outputs as garbage. Only the thread that holds the compaction lock
 // may use it.
 internal import FileIO
 
 struct CompactionJob: ~Copyable, @unchecked Sendable {
-    // @unchecked: lives inside the maintenance mutex and is touched only there.
+    // @unchecked: lives inside the compaction mutex and is touched only there.
     let plan: CompactionPlan
     private let space: TableSpace
     private var merge: RunMerge
@@ -33,7 +33,7 @@ struct CompactionJob: ~Copyable, @unchecked Sendable {
         let below = plan.outputLevel + 1
         var runs = plan.level == 0 ? plan.inputs.map { [$0] } : [plan.inputs]
         if !plan.overlapping.isEmpty { runs.append(plan.overlapping) }
-        merge = RunMerge(memtables: [], tables: runs, keepsBlocks: false)
+        merge = RunMerge(memtables: [], tables: runs, keepsBlocks: false, readsAhead: true)
         let stripes = SnapshotStripes(snapshots)
         rule = GarbageRule(stripes)
         let deepest = Array(version.levels[below...])

@@ -14,9 +14,11 @@ struct CompactionPlan {
     var inputBytes: UInt64 { (inputs + overlapping).fileBytes }
 
     /// The next compaction that is due, if any.
-    static func next(_ version: Version, options: LSMOptions) -> CompactionPlan? {
+    /// - Parameter level0Factor: level 0 is due at this multiple of its usual size.
+    static func next(_ version: Version, options: LSMOptions, level0Factor: Double = 1) -> CompactionPlan? {
         let targets = LevelTargets(version, options: options)
-        let scores = (0..<Version.levelCount - 1).map { targets.score(of: $0, in: version, options: options) }
+        var scores = (0..<Version.levelCount - 1).map { targets.score(of: $0, in: version, options: options) }
+        scores[0] /= level0Factor
         guard let level = scores.indices.max(by: { scores[$0] < scores[$1] }), scores[level] >= 1 else { return nil }
         if level == 0 { return flushedTables(version, into: targets.base) }
         return cheapest(version, from: level)

@@ -1,5 +1,6 @@
 // How large each level should be, and by how much it is too large. Sizes follow from the deepest level upward ("dynamic
-// level bytes" of RocksDB), so that the targets above the deepest level add up to about a ninth of its own.
+// level bytes" of RocksDB). No target is below `levelBaseBytes`: what level 0 brings would only pass through such a
+// level, and be written once more for nothing.
 
 struct LevelTargets {
     /// The level that level 0 is compacted into.
@@ -10,29 +11,24 @@ struct LevelTargets {
     /// Each level is this much larger than the one above it.
     static let multiplier: UInt64 = 10
 
+    /// A level gets another above it when it is this many times `levelBaseBytes`. Below that, merging level 0 straight
+    /// into it rewrites less.
+    private static let spread: Double = 4
+
     init(_ version: Version, options: LSMOptions) {
         let last = Version.levelCount - 1
         var bytes = [UInt64](repeating: 0, count: Version.levelCount)
-        let firstUsed = (1...last).first { !version.levels[$0].isEmpty }
-        guard let firstUsed else {
-            bytes[last] = options.levelBaseBytes
-            self.bytes = bytes
-            base = last
-            return
-        }
         var size = (1...last).map { version.bytes(of: $0) }.max() ?? 0
-        for _ in firstUsed..<last { size /= Self.multiplier }
-        var level = firstUsed
-        while level > 1, size > options.levelBaseBytes {
+        var level = last
+        bytes[last] = max(size, options.levelBaseBytes)
+        while level > 1, Double(size) > Self.spread * Double(options.levelBaseBytes) {
             level -= 1
             size /= Self.multiplier
+            bytes[level] = max(size, options.levelBaseBytes)
         }
-        size = max(min(size, options.levelBaseBytes), options.levelBaseBytes / Self.multiplier + 1)
-        base = level
-        for level in base...last {
-            bytes[level] = size
-            size = size.multipliedReportingOverflow(by: Self.multiplier).partialValue
-        }
+        // A level that the store no longer needs is emptied. Until then level 0 must not go past it.
+        base = min(level, (1...last).first { !version.levels[$0].isEmpty } ?? last)
+        for surplus in base..<level { bytes[surplus] = 1 }
         self.bytes = bytes
     }
 

@@ -22,6 +22,7 @@ struct RunCursor: ~Copyable {
     private var walk = TableWalk()
     /// False for readers that go through everything once.
     private let keepsBlocks: Bool
+    private let ahead: ReadAhead?
     /// The full current key. A row holds only the suffix after the block's shared prefix.
     private var keyMemory: UnsafeMutableRawBufferPointer
 
@@ -29,13 +30,15 @@ struct RunCursor: ~Copyable {
 
     init(_ memtable: MemTable) {
         keepsBlocks = false
+        ahead = nil
         self.memtable = memtable
         tables = []
         keyMemory = .allocate(byteCount: Self.keyMemoryBytes, alignment: 16)
         keyStart = UnsafeRawPointer(keyMemory.baseAddress.unsafelyUnwrapped)  // never empty
     }
 
-    init(_ tables: [Table], keepsBlocks: Bool = false) {
+    init(_ tables: [Table], keepsBlocks: Bool = false, readsAhead: Bool = false) {
+        ahead = readsAhead ? ReadAhead() : nil
         self.keepsBlocks = keepsBlocks
         memtable = nil
         self.tables = tables
@@ -143,7 +146,7 @@ struct RunCursor: ~Copyable {
         }
         leaveBlock()
         guard tables.indices.contains(table) else { return end() }
-        let next = try tables[table].readBlock(number, keeping: keepsBlocks, &walk)
+        let next = try tables[table].readBlock(number, keeping: keepsBlocks, &walk, ahead: ahead)
         let fresh = try tables[table].view(next, block: number)
         block = consume next
         view = fresh

@@ -11,8 +11,10 @@ struct RunMerge: ~Copyable {
     private let tree: UnsafeMutablePointer<Int32>
     private var backward = false
 
-    /// - Parameter keepsBlocks: blocks that are read go into the cache.
-    init(memtables: [MemTable], tables: [[Table]], keepsBlocks: Bool) {
+    /// - Parameters:
+    ///   - keepsBlocks: blocks that are read go into the cache.
+    ///   - readsAhead: the caller goes forward through everything.
+    init(memtables: [MemTable], tables: [[Table]], keepsBlocks: Bool, readsAhead: Bool = false) {
         count = memtables.count + tables.count
         precondition(count > 0, "a merge has at least one run")
         runs = .allocate(capacity: count)
@@ -26,7 +28,7 @@ struct RunMerge: ~Copyable {
             number += 1
         }
         for run in tables {
-            (runs + number).initialize(to: RunCursor(run, keepsBlocks: keepsBlocks))
+            (runs + number).initialize(to: RunCursor(run, keepsBlocks: keepsBlocks, readsAhead: readsAhead))
             number += 1
         }
     }

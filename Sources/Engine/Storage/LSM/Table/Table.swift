@@ -146,9 +146,13 @@ final class Table: Sendable {
     /// - Parameters:
     ///   - keeping: put it into the cache; compactions don't, as they read everything once.
     ///   - walk: the index part that the caller has pinned, from this table or another.
-    func readBlock(_ number: Int, keeping: Bool, _ walk: inout TableWalk) throws(StorageError) -> BlockPin {
+    ///   - ahead: for a caller that reads the following blocks too, and keeps none.
+    func readBlock(
+        _ number: Int, keeping: Bool, _ walk: inout TableWalk, ahead: ReadAhead? = nil
+    ) throws(StorageError) -> BlockPin {
         let handle = try handle(number, keeping: keeping, &walk)
         if keeping { return try pin(handle, .data, number) }
+        if let ahead { return BlockPin(owning: try ahead.block(handle, of: self).take()) }
         return BlockPin(
             owning: try BlockBuffer(reading: handle, kind: .data, from: file, identity: identity, allocator: allocator)
                 .take())
@@ -212,7 +216,7 @@ final class Table: Sendable {
         .corruption(path: file.path, position: 0, detail: "\(kind) block \(number) contradicts itself")
     }
 
-    /// A checked view of what ``readBlock(_:keeping:_:)`` gave; the pin must outlive it.
+    /// A checked view of what ``readBlock(_:keeping:_:ahead:)`` gave; the pin must outlive it.
     func view(_ block: borrowing BlockPin, block number: Int) throws(StorageError) -> BlockView {
         guard let view = BlockView(block.bytes, isKnown: block.isKnown) else { throw contradiction(.data, number) }
         return view

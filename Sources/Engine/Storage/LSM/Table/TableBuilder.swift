@@ -165,7 +165,10 @@ struct TableBuilder: ~Copyable {
         pending.append(contentsOf: bytes)
         pending.append(contentsOf: trailer)
         guard pending.count >= Self.writeBytes else { return handle }
+        let start = position
         try writePending()
+        // The disk works while the next blocks are built.
+        if options.syncBytes == nil { file.startWriteback(at: start, count: Int(position - start)) }
         if let syncBytes = options.syncBytes, position - syncedPosition >= syncBytes {
             try disk { () throws(FileIOError) in try file.sync() }
             syncedPosition = position

@@ -18,8 +18,11 @@ final class Version: Sendable {
     let pinnedBytes: Int
     /// The range deletes of all tables.
     let rangeDeletes: [RangeTombstones]
+    /// Counts the changes since the store was opened.
+    let generation: UInt64
 
-    init(levels: [[Table]]) {
+    init(levels: [[Table]], generation: UInt64 = 0) {
+        self.generation = generation
         self.levels = levels
         rangeDeletes = levels.flatMap { $0.compactMap { $0.rangeDeletes } }
         pinnedBytes = levels.reduce(0) { $0 + $1.reduce(0) { $0 + $1.pinnedBytes } }
@@ -50,7 +53,7 @@ final class Version: Sendable {
                 } < 0
             }
         }
-        return Version(levels: levels)
+        return Version(levels: levels, generation: generation + 1)
     }
 
     /// The newest version of `key` not newer than `sequence`: level by level, newest first.
