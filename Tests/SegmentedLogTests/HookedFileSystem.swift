@@ -8,8 +8,11 @@ final class HookedFileSystem: FileSystem {
     /// The next read of any file calls this once, between its two halves.
     private let hook = Mutex<(@Sendable () -> Void)?>(nil)
 
-    init(_ base: any FileSystem) {
+    let batchesGain: Bool
+
+    init(_ base: any FileSystem, batchesGain: Bool = false) {
         self.base = base
+        self.batchesGain = batchesGain
     }
 
     func inTheMiddleOfTheNextRead(_ body: @escaping @Sendable () -> Void) {

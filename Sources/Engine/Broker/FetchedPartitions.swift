@@ -50,13 +50,15 @@ package struct FetchedPartitions: Sendable {
         reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], maxBytes: Int?,
         confirmed: Set<GroupID>, damaged: (GroupID, SegmentedLogError) -> Void
     ) {
+        var windows = maxBytes.map { Self.windows(sources, positions, bytesMax: $0) } ?? [:]
         for (source, position) in zip(sources, positions) {
+            let window = windows.removeValue(forKey: parts.count)
             switch source {
             case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
             case .success(let local):
                 marks.append((local, local.committedBytes))
                 let batches: Result<FetchedBatches, RequestError> = Result { () throws(RequestError) in
-                    let found: FetchedBatches = try read(local, at: position, budget: maxBytes, damaged)
+                    let found: FetchedBatches = try read(local, at: position, budget: maxBytes, window, damaged)
                     guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
                     throw local.outside(position.offset, found)
                 }
@@ -65,9 +67,27 @@ package struct FetchedPartitions: Sendable {
         }
     }
 
+    /// Begins the reads of the partitions that have records, all at once.
+    /// - Returns: the windows by the place of their partitions.
+    private static func windows(
+        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], bytesMax: Int
+    ) -> [Int: ReadWindow] {
+        var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
+        for (place, (source, position)) in zip(sources, positions).enumerated() {
+            guard case .success(let local) = source, position.offset < local.highWatermark else { continue }
+            places.append(place)
+            reads.append(SegmentedLog.OffsetRead(local.log, from: position.offset, maxBytes: position.maxBytes))
+        }
+        var windows: [Int: ReadWindow] = [:]
+        for (place, window) in zip(places, SegmentedLog.windows(for: reads, bytesMax: bytesMax)) {
+            windows[place] = window
+        }
+        return windows
+    }
+
     /// - Parameter budget: the bytes of all partitions together.
     private mutating func read(
-        _ local: Partition, at position: FetchPosition, budget: Int?,
+        _ local: Partition, at position: FetchPosition, budget: Int?, _ window: ReadWindow?,
         _ damaged: (GroupID, SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         let offset: UInt64 = position.offset
@@ -75,7 +95,7 @@ package struct FetchedPartitions: Sendable {
         guard offset < found.highWatermark else { return found }
         if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
             let limit: Int = max(min(budget - byteCount, position.maxBytes), 0)
-            found = try local.read(from: offset, maxBytes: limit, mayExceed: byteCount == 0) {
+            found = try local.read(from: offset, maxBytes: limit, mayExceed: byteCount == 0, window: window) {
                 damaged(local.group, $0)
             }
             byteCount += found.bytes.count

@@ -98,7 +98,8 @@ public final class Partition: Sendable {
     /// Reads without counting the batches as consumed.
     /// - Parameter mayExceed: whether a first batch of more than `maxBytes` is returned, or none.
     func read(
-        from offset: UInt64, maxBytes: Int, mayExceed: Bool, damaged: (SegmentedLogError) -> Void
+        from offset: UInt64, maxBytes: Int, mayExceed: Bool, window: ReadWindow? = nil,
+        damaged: (SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         var found: FetchedBatches = try emptyBatches(at: offset)
         let highWatermark: UInt64 = found.highWatermark
@@ -106,7 +107,7 @@ public final class Partition: Sendable {
         guard offset < highWatermark else { return found }
         let frames: FrameBatch
         do throws(SegmentedLogError) {
-            frames = try log.readOffsets(from: offset, belowOffset: highWatermark, maxBytes: maxBytes)
+            frames = try log.readOffsets(from: offset, belowOffset: highWatermark, maxBytes: maxBytes, window: window)
         } catch {
             // Retention may have taken it away a moment ago.
             if offset < logStartOffset { throw removed(offset) }

@@ -33,6 +33,9 @@ struct SegmentScanner {
         self.windowBytes = max(windowBytes, FrameHeader.byteCount)
     }
 
+    /// Takes bytes of the file that were read already.
+    mutating func adopt(_ bytes: [UInt8], at start: UInt64) { (window, windowStart) = (bytes, start) }
+
     /// Reads the frame at `position`. Advances only if it returns `.frame`.
     mutating func next(atMost bytesMax: Int = .max) throws(SegmentedLogError) -> Step {
         if position >= end { return .end }

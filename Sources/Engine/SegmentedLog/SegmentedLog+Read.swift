@@ -43,6 +43,13 @@ extension SegmentedLog {
     public func readOffsets(
         from offset: UInt64, belowOffset: UInt64, maxBytes: Int
     ) throws(SegmentedLogError) -> FrameBatch {
+        try readOffsets(from: offset, belowOffset: belowOffset, maxBytes: maxBytes, window: nil)
+    }
+
+    /// The same, beginning with bytes from ``windows(for:bytesMax:)``.
+    package func readOffsets(
+        from offset: UInt64, belowOffset: UInt64, maxBytes: Int, window: ReadWindow?
+    ) throws(SegmentedLogError) -> FrameBatch {
         try consistently { () throws(SegmentedLogError) in
             var batch = FrameBatch()
             var next = 0
@@ -52,7 +59,7 @@ extension SegmentedLog {
                     try planOffsets(state, from: offset, belowOffset: belowOffset, segment: wanted)
                 }
                 guard let plan else { break }
-                let isDone = try collect(plan, into: &batch, maxBytes: maxBytes) { header in
+                let isDone = try collect(plan, into: &batch, maxBytes: maxBytes, window: window) { header in
                     if header.endOffset > belowOffset { return .stop }
                     return header.kind == .records && header.endOffset > offset ? .take : .skip
                 }
@@ -113,6 +120,11 @@ extension SegmentedLog {
         return try onDisk { () throws(FileIOError) in try fileSystem.open(plan.path, .read) }
     }
 
+    /// How much to read at once for frames of `maxBytes`. The first may lie an index interval after the plan's start.
+    func windowBytes(for maxBytes: Int) -> Int {
+        max(min(max(maxBytes, 0), windowBytesMax) + options.indexIntervalBytes, windowBytesMin)
+    }
+
     enum Choice {
         case take, skip, stop
     }
@@ -120,11 +132,14 @@ extension SegmentedLog {
     /// Walks a segment from the plan's start and collects what `choose` takes.
     /// - Returns: true when `choose`, `maxBytes` or a damaged frame ended it, false at the end of the segment.
     func collect(
-        _ plan: ReadPlan, into batch: inout FrameBatch, maxBytes: Int, _ choose: (FrameHeader) -> Choice
+        _ plan: ReadPlan, into batch: inout FrameBatch, maxBytes: Int, window: ReadWindow? = nil,
+        _ choose: (FrameHeader) -> Choice
     ) throws(SegmentedLogError) -> Bool {
         let file = try openFile(plan)
-        let window = min(max(maxBytes, 0), windowBytesMax) + options.indexIntervalBytes
-        var scanner = SegmentScanner(file, from: plan.start, end: plan.end, windowBytes: max(window, windowBytesMin))
+        var scanner = SegmentScanner(file, from: plan.start, end: plan.end, windowBytes: windowBytes(for: maxBytes))
+        if let window, window.path == plan.path, window.truncations == state.withLock({ $0.truncations }) {
+            scanner.adopt(window.bytes, at: window.start)
+        }
         var index = plan.before
         while true {
             // The first frame is handed out whatever its size.

@@ -1,0 +1,48 @@
+// Reads of several logs that begin with one I/O batch return what single reads return.
+import FileIO
+import SegmentedLog
+import SimulatedIO
+import SuiteTraits
+import Testing
+
+@Suite(.shared) struct ReadTogetherTests {
+    private func logs(_ disk: HookedFileSystem) throws -> [(log: SegmentedLog, model: LogModel)] {
+        try (0..<5).map { number in
+            let log = try SegmentedLog.open(
+                directory: "\(number)", fileSystem: disk, options: SegmentedLogTests.smallOptions())
+            var model = LogModel()
+            for round in 0..<10 {
+                try log.append(model.grow(frames: 3, seed: UInt64(number * 10 + round)), durability: .power)
+            }
+            return (log, model)
+        }
+    }
+
+    @Test(arguments: [0, 300, 100_000]) func windowsChangeNoResult(maxBytes: Int) throws {
+        let base = SimulatedFileSystem(seed: 1)
+        let logs = try logs(HookedFileSystem(base, batchesGain: true))
+        for offset in stride(from: 0 as UInt64, to: 50, by: 7) {
+            let reads = logs.map { SegmentedLog.OffsetRead($0.log, from: offset, maxBytes: maxBytes) }
+            for ((log, _), window) in zip(logs, SegmentedLog.windows(for: reads, bytesMax: 1 << 20)) {
+                let alone = try log.readOffsets(from: offset, belowOffset: .max, maxBytes: maxBytes)
+                let before = base.counters.reads
+                let together = try log.readOffsets(from: offset, belowOffset: .max, maxBytes: maxBytes, window: window)
+                #expect(!alone.isEmpty && together.bytes == alone.bytes && base.counters.reads == before)
+            }
+        }
+    }
+
+    @Test func aWindowIsVoidAfterATruncation() throws {
+        let logs = try logs(HookedFileSystem(SimulatedFileSystem(seed: 1), batchesGain: true))
+        let reads = logs.map { SegmentedLog.OffsetRead($0.log, from: 0, maxBytes: 500) }
+        let windows = SegmentedLog.windows(for: reads, bytesMax: 1000)
+        #expect(windows.map { $0 != nil } == [true, true, false, false, false])
+        var (log, model) = logs[0]
+        model.truncate(from: 1)
+        try log.truncate(from: 1)
+        try log.append(model.grow(frames: 4, seed: 99), durability: .power)
+        let found = try log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500, window: windows[0])
+        #expect(try found.bytes == log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500).bytes)
+        #expect(found.headers.allSatisfy { $0.term > logs[0].model.term })
+    }
+}
