@@ -60,6 +60,8 @@ public final class HardStateFile: Sendable {
     /// "SLV1" when read as bytes.
     private static let magic: UInt32 = 0x3156_4C53
     private static let recoveringFlag: UInt32 = 1
+    /// A power cycle that is never the current one.
+    private static let pastPowerCycle: UInt64 = .max - 1
 
     private struct Slot: Sendable {
         var sequence: UInt64
@@ -261,6 +263,9 @@ public final class HardStateFile: Sendable {
 
     /// Records that the whole log is synced.
     public func noteSynced() throws(SegmentedLogError) { try noteUnsynced(in: 0) }
+
+    /// Records that the log may have lost acknowledged entries, as if the power had failed before a sync.
+    package func noteLostWrites() throws(SegmentedLogError) { try noteUnsynced(in: Self.pastPowerCycle) }
 
     private func noteUnsynced(in powerCycle: UInt64) throws(SegmentedLogError) {
         var record = record

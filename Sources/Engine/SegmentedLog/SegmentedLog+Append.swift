@@ -127,6 +127,13 @@ extension SegmentedLog {
                 try state.checkHealth()
                 return state.end.lastIndex
             }
+            // An idle log is whole in its own file.
+            if writer.isJournaled {
+                let file = state.withLock { $0.activeFile }
+                try onDisk { () throws(FileIOError) in try file.sync() }
+                writer.isJournaled = false
+            }
+            journal?.noteSynced(directory)
             guard writer.markedIndex < end else { return false }
             // The marker must not reach the disk before the entries that it covers.
             try sync()
@@ -200,7 +207,7 @@ extension SegmentedLog {
             baseOffset: end.nextOffset)
     }
 
-    private func write(_ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
+    func write(_ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
         try onDisk { () throws(FileIOError) in
             var failure: FileIOError?
             append.withBuffers(batch) { buffers in

@@ -1,6 +1,8 @@
-// Appends to several logs with one I/O batch, so that many partitions share one submission and one wait. Each log is
-// checked, and fails, on its own. The logs may be written in any order.
+// Appends to several logs at once. Small durable appends share one write of their journal. The others form one I/O
+// batch, and share one submission and one wait. Each log is checked, and fails, on its own. The logs may be written in
+// any order.
 public import FileIO
+import Synchronization
 
 /// One log's share of ``SegmentedLog/append(together:)``.
 public struct LogAppend: Sendable {
@@ -12,6 +14,15 @@ public struct LogAppend: Sendable {
     public let durability: WriteDurability
     /// The error of this append; nil if it succeeded.
     public var failure: SegmentedLogError?
+    /// Whether the journal made it durable, and not a sync of its own file.
+    package fileprivate(set) var isJournaled: Bool = false
+    fileprivate var isWritten: Bool = false
+
+    fileprivate var isPending: Bool { !batch.isEmpty && !isWritten && failure == nil }
+
+    fileprivate func suits(_ journal: LogJournal) -> Bool {
+        log.journal === journal && durability == .power && isPending && batch.byteCount <= LogJournal.appendBytesMax
+    }
 
     /// Describes an append without performing it.
     public init(_ log: SegmentedLog, _ batch: FrameBatch, durability: WriteDurability) {
@@ -28,9 +39,69 @@ extension SegmentedLog {
     /// Appends to distinct logs and waits for all of them. One log's failure does not affect the others.
     /// - Complexity: one submission for up to 64 logs, on a backend that takes batches.
     public static func append(together appends: inout [LogAppend]) {
+        for place in appends.indices { appends[place].failure = nil }
+        defer { for place in appends.indices { appends[place].isWritten = false } }
+        if let journal = appends.first?.log.journal, journal.isReady { append(&appends, through: journal) }
+        guard appends.contains(where: \.isPending) else { return }
         for start in stride(from: 0, to: appends.count, by: togetherMax) {
             var operations: [FileOperation] = []
             stage(&appends, start..<min(start + togetherMax, appends.count), &operations)
+        }
+    }
+
+    /// Performs the appends that gain from the journal.
+    private static func append(_ appends: inout [LogAppend], through journal: LogJournal) {
+        var places = appends.indices.filter { appends[$0].suits(journal) }
+        // A log that is alone would be written twice for the same single sync. It stays in the journal only until the
+        // next checkpoint, which spares it a file that grows with each sync.
+        guard let first = places.first, places.count > 1 || journal.holdsUnsyncedBytes(of: appends[first].log.directory)
+        else { return }
+        var cached: [LogJournal.Append] = []
+        cached.reserveCapacity(places.count)
+        for place in places {
+            do throws(SegmentedLogError) {
+                guard let append = try appends[place].log.appendToCache(appends[place].batch) else { continue }
+                cached.append(append)
+                appends[place].isWritten = true
+            } catch {
+                appends[place].failure = error
+            }
+        }
+        places.removeAll { !appends[$0].isWritten }
+        let committed = Result { () throws(SegmentedLogError) in
+            try onDisk { () throws(FileIOError) in try journal.commit(cached) }
+        }
+        for (number, place) in places.enumerated() {
+            let (log, last) = (appends[place].log, appends[place].batch.lastIndex)
+            do throws(SegmentedLogError) {
+                appends[place].isJournaled = try number < committed.get()
+                if appends[place].isJournaled {
+                    log.state.withLock { $0.durableIndex = max($0.durableIndex, last) }
+                } else {
+                    try log.sync()
+                }
+            } catch {
+                log.poison(error)
+                appends[place].failure = error
+            }
+        }
+    }
+
+    /// Appends a batch without making it durable.
+    /// - Returns: its record for the journal; nil, and nothing is written, if older bytes need a sync of the file.
+    private func appendToCache(_ batch: FrameBatch) throws(SegmentedLogError) -> LogJournal.Append? {
+        try mutate { writer throws(SegmentedLogError) in
+            let append = try begin(&writer, batch, .process)
+            let start = append.start
+            guard start.durableIndex == start.end.lastIndex, writer.unsyncedMarker.isEmpty, !writer.mapsFile else {
+                return nil
+            }
+            try write(append, batch)
+            try finish(&writer, append, batch)
+            writer.isJournaled = true
+            return LogJournal.Append(
+                log: self, file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
+                position: start.position, marker: append.marker, frames: batch.bytes)
         }
     }
 
@@ -47,7 +118,7 @@ extension SegmentedLog {
         let rest = range.dropFirst()
         var isStaged = false
         do throws(SegmentedLogError) {
-            if !batch.isEmpty {
+            if appends[first].isPending {
                 try log.mutate { writer throws(SegmentedLogError) in
                     let append = try log.begin(&writer, batch, durability)
                     isStaged = true

@@ -21,6 +21,15 @@ extension SegmentedLog {
     public static func open(
         directory: String, fileSystem: any FileSystem, options: Options = Options(), floor: LogFloor? = nil
     ) throws(SegmentedLogError) -> SegmentedLog {
+        try open(directory: directory, fileSystem: fileSystem, options: options, floor: floor, journal: nil)
+    }
+
+    /// Opens a log of a running node. `directory` must begin with the journal's data folder.
+    package static func open(
+        directory: String, fileSystem: any FileSystem, options: Options, floor: LogFloor?, journal: LogJournal?
+    ) throws(SegmentedLogError) -> SegmentedLog {
+        // Another log may have been in this folder before.
+        try journal?.release([directory])
         try onDisk { () throws(FileIOError) in
             if floor == nil, try !fileSystem.exists(directory) {
                 try fileSystem.createDirectory(directory)
@@ -30,7 +39,7 @@ extension SegmentedLog {
         let opening = LogOpening(directory: directory, fileSystem: fileSystem, options: options, floor: floor)
         let recovered = try opening.run()
         return SegmentedLog(
-            directory: directory, fileSystem: fileSystem, options: options, recovered: recovered)
+            directory: directory, fileSystem: fileSystem, options: options, recovered: recovered, journal: journal)
     }
 
     /// Returns whether a folder holds more than a newly created, empty log. Changes nothing.

@@ -133,8 +133,10 @@ extension SegmentedLog {
         writer.window = nil
         try onDisk { () throws(FileIOError) in
             if hasZeros { try file.truncate(to: segment.byteCount) }
-            if hasZeros || !isDurable || !writer.unsyncedMarker.isEmpty { try file.sync() }
+            if hasZeros || !isDurable || writer.isJournaled || !writer.unsyncedMarker.isEmpty { try file.sync() }
         }
+        writer.isJournaled = false
+        journal?.noteSynced(directory)
         writer.fileEnd = segment.byteCount
         writer.filledEnd = segment.byteCount
         state.withLock { $0.durableIndex = segment.end.lastIndex }

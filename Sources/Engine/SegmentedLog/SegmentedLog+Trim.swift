@@ -42,6 +42,8 @@ extension SegmentedLog {
     private func mutateWhole(
         _ body: (inout WriterState, _ leftover: inout Segment?) throws(SegmentedLogError) -> Void
     ) throws(SegmentedLogError) {
+        // After a crash, the journal would bring back what is removed now.
+        try journal?.release([directory])
         try mutate { writer throws(SegmentedLogError) in
             try removal.withLock { leftover throws(SegmentedLogError) in try body(&writer, &leftover) }
         }

@@ -146,6 +146,8 @@ public final class SegmentedLog: Sendable {
         /// kernel write its whole (large) folio, which costs too much at each sync.
         var mapsFile: Bool
         var window: LogWindow?
+        /// Whether the active file has bytes that only the journal makes durable.
+        var isJournaled: Bool = false
 
         /// For a file of `fileEnd` bytes whose frames end at `end`.
         init(end: UInt64, fileEnd: UInt64, markedIndex: UInt64, mapsFile: Bool = false) {
@@ -161,6 +163,8 @@ public final class SegmentedLog: Sendable {
     public var path: String { directory }
     let fileSystem: any FileSystem
     let options: Options
+    /// Makes small appends durable together with those of other logs.
+    package let journal: LogJournal?
     /// The state of the log when it was opened.
     public let recovery: Recovery
     let state: Mutex<State>
@@ -170,7 +174,9 @@ public final class SegmentedLog: Sendable {
     /// from the state but may have left on disk.
     let removal = Mutex<Segment?>(nil)
 
-    init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog) {
+    init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog, journal: LogJournal?)
+    {
+        self.journal = journal
         self.directory = directory
         self.fileSystem = fileSystem
         self.options = options
@@ -229,6 +235,9 @@ public final class SegmentedLog: Sendable {
     /// Records a failure; from then on reads, changes and syncs throw.
     func poison(_ failure: SegmentedLogError) {
         state.withLock { if $0.failure == nil { $0.failure = failure } }
+        if let cause = failure.cause, cause.operation == .sync || cause.operation == .write {
+            journal?.noteFailure(cause)
+        }
     }
 
     /// Runs a change under the writer lock. Corruption, or a disk error that can't be retried, poisons the log.

@@ -1,0 +1,312 @@
+// Makes small appends to many logs durable with one write. Their bytes go into the page cache of each log's file, and
+// together into the journal. A checkpoint later syncs the logs' files and frees the journal's space. After a crash the
+// bytes are written to the files again before any log is opened, so nothing else needs to know of the journal.
+// Docs/Decisions/0014-a-journal-for-many-logs.md has the rules that it keeps.
+package import FileIO
+import Synchronization
+
+/// The journal of one data folder. Any thread may call it.
+///
+/// Locks, in the order in which they may be taken: maintenance, a log's writer, writing, state.
+package final class LogJournal: Sendable {
+    package struct Options: Sendable {
+        /// A multiple of 4 KiB, at least 32 KiB. A checkpoint begins when half of it is used.
+        package var fileBytes: Int = 64 << 20
+        /// The file is made once it would have saved this many syncs. A node with one busy log never has one.
+        package var savingsBeforeCreation: Int = 64
+        /// Called between the writes and syncs of background work, to leave the disk to the log writers.
+        package var pause: @Sendable () -> Void = {}
+
+        package init() {}
+    }
+
+    package struct Statistics: Sendable {
+        /// Durable writes of the journal.
+        package var writes: UInt64 = 0
+        /// The appends to logs that they made durable.
+        package var appends: UInt64 = 0
+        package var checkpoints: UInt64 = 0
+    }
+
+    /// An append that is in the page cache of its file.
+    struct Append: Sendable {
+        let log: SegmentedLog
+        let file: any File
+        /// The segment's path without its suffix.
+        let stem: String
+        let position: UInt64
+        let marker: [UInt8]
+        let frames: [UInt8]
+    }
+
+    /// A log that has records in the journal.
+    private struct Entry: Sendable {
+        /// Nil once the log has synced it.
+        var file: (any File)?
+        weak var log: SegmentedLog?
+    }
+
+    private enum Phase: Sendable {
+        case absent(savings: Int)
+        case creating, open, closed
+    }
+
+    private struct State: Sendable {
+        var phase: Phase = .absent(savings: 0)
+        var file: JournalFile?
+        var ring: JournalRing
+        /// By folder: the logs with records since the last checkpoint began, and those of the checkpoint under way.
+        var current: [String: Entry] = [:]
+        var syncing: [String: Entry] = [:]
+        var isCheckpointPlanned: Bool = false
+        /// The first failed write or sync; final. The file then stays for the next start.
+        var failure: FileIOError?
+        var statistics: Statistics = Statistics()
+    }
+
+    /// A larger append syncs its own file, because writing it twice would cost more.
+    package static let appendBytesMax: Int = 64 * 1024
+    /// After a failed creation, the next try waits for this many times the usual savings.
+    private static let retryFactor: Int = 1000
+
+    private let paths: JournalPaths
+    private let id: UInt64
+    private let fileSystem: any FileSystem
+    private let options: Options
+    private let isAllowed: @Sendable () -> Bool
+    private let background: @Sendable (@escaping @Sendable () -> Void) -> Void
+    /// Held while the file is made, checkpointed or removed.
+    private let maintenance: Mutex<Void> = Mutex(())
+    private let writing: Mutex<Void> = Mutex(())
+    /// Unsafe: aligned for direct I/O, used only under `writing`, and freed in `deinit`.
+    private nonisolated(unsafe) let buffer: UnsafeMutableRawBufferPointer
+    private let state: Mutex<State>
+    private let isOpen: Atomic<Bool> = Atomic(false)
+
+    /// Creates a journal that has no file yet. The folder must have none either: see ``settle(directory:fileSystem:)``.
+    /// - Parameters:
+    ///   - id: a random number.
+    ///   - isAllowed: whether the file may be made.
+    ///   - background: runs closures later, on a thread that may block.
+    package init(
+        directory: String, id: UInt64, fileSystem: any FileSystem, options: Options,
+        isAllowed: @escaping @Sendable () -> Bool,
+        background: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void
+    ) {
+        let block = JournalHeader.blockBytes
+        precondition(options.fileBytes % block == 0 && options.fileBytes >= 8 * block, "a journal has whole blocks")
+        paths = JournalPaths(directory: directory)
+        (self.id, self.fileSystem, self.options) = (id, fileSystem, options)
+        (self.isAllowed, self.background) = (isAllowed, background)
+        let batchBytes = min(JournalHeader.batchBytesMax, JournalHeader.padded(options.fileBytes / 4))
+        buffer = .allocate(byteCount: batchBytes, alignment: block)
+        state = Mutex(State(ring: JournalRing(fileBytes: options.fileBytes)))
+    }
+
+    deinit { buffer.deallocate() }
+
+    /// Whether appends may go through the journal.
+    package var isReady: Bool { isOpen.load(ordering: .acquiring) }
+
+    package var statistics: Statistics { state.withLock { $0.statistics } }
+
+    // MARK: beginning and end
+
+    /// Counts syncs that a journal would have saved, and has the file made once they are enough.
+    package func noteMissedSavings(_ count: Int) {
+        guard isAllowed() else { return }
+        let isDue = state.withLock { state in
+            guard case .absent(let before) = state.phase else { return false }
+            let isDue = before + count >= options.savingsBeforeCreation
+            state.phase = isDue ? .creating : .absent(savings: before + count)
+            return isDue
+        }
+        if isDue { background { [self] in maintenance.withLock { _ in create() } } }
+    }
+
+    private func create() {
+        guard case .creating = state.withLock({ $0.phase }) else { return }
+        let space = try? fileSystem.space(at: paths.root)
+        var file: JournalFile?
+        if space?.using(UInt64(options.fileBytes)).isTight != true {
+            // Without a journal each log syncs itself, and reports a disk that fails.
+            file = try? JournalFile(
+                creatingAt: paths, id: id, byteCount: options.fileBytes, fileSystem: fileSystem, pause: options.pause)
+            if file == nil { try? paths.remove(fileSystem) }
+        }
+        let phase: Phase = file == nil ? .absent(savings: -Self.retryFactor * options.savingsBeforeCreation) : .open
+        state.withLock { [file] in ($0.file, $0.phase) = (file, phase) }
+        isOpen.store(file != nil, ordering: .releasing)
+    }
+
+    /// Syncs the logs and removes the file, so that the folder is whole without it. Later appends sync their own files.
+    package func close() throws(FileIOError) {
+        try maintenance.withLock { (_) throws(FileIOError) in
+            isOpen.store(false, ordering: .releasing)
+            writing.withLock { _ in state.withLock { $0.phase = .closed } }
+            guard state.withLock({ $0.file != nil }) else { return }
+            try checkpoint(isUrgent: true)
+            try paths.remove(fileSystem)
+            state.withLock { $0.file = nil }
+        }
+    }
+
+    // MARK: appends
+
+    /// Whether the next checkpoint has to sync this log anyway.
+    func holdsUnsyncedBytes(of folder: String) -> Bool { state.withLock { $0.current[folder]?.file != nil } }
+
+    /// Makes appends durable, as far as the journal has room.
+    /// - Returns: how many of them, from the first on.
+    /// - Complexity: one durable write for each 512 KiB.
+    func commit(_ appends: [Append]) throws(FileIOError) -> Int {
+        var done = 0
+        while done < appends.count {
+            var end = done
+            let isWritten = try write { batch in
+                while end < appends.count, add(appends[end], to: &batch) { end += 1 }
+            } noting: { state in
+                for append in appends[done..<end] {
+                    state.current[append.log.directory] = Entry(file: append.file, log: append.log)
+                }
+                state.statistics.appends += UInt64(end - done)
+            }
+            guard isWritten else { break }
+            done = end
+        }
+        planCheckpoint { $0.ring.usedShare >= 0.5 }
+        return done
+    }
+
+    private func add(_ append: Append, to batch: inout JournalBatch) -> Bool {
+        batch.add(
+            .write, path: append.stem, rootBytes: paths.root.utf8.count, position: append.position, append.marker,
+            append.frames)
+    }
+
+    /// Writes one batch durably. Returns false if it is empty, or if the journal is full or closed.
+    /// - Parameter note: runs together with the ring's advance, so that a checkpoint sees both or neither.
+    private func write(
+        _ fill: (inout JournalBatch) -> Void, noting note: (inout State) -> Void
+    ) throws(FileIOError) -> Bool {
+        try writing.withLock { (_) throws(FileIOError) in
+            var batch = JournalBatch(in: buffer)
+            fill(&batch)
+            let (phase, journal, ring, failure) = state.withLock { ($0.phase, $0.file, $0.ring, $0.failure) }
+            if let failure { throw failure }
+            guard case .open = phase, let journal, !batch.isEmpty, let place = ring.place(for: batch.paddedBytes) else {
+                return false
+            }
+            let bytes = batch.finish(id: id, sequence: ring.head.sequence)
+            try failingForGood { () throws(FileIOError) in
+                try journal.file.write(bytes, at: place, durability: .power)
+            }
+            state.withLock { state in
+                state.ring.advance(by: bytes.count)
+                state.statistics.writes += 1
+                note(&state)
+            }
+            return true
+        }
+    }
+
+    // MARK: what logs report
+
+    /// The log in this folder has synced its files. When all have, the journal is emptied.
+    func noteSynced(_ folder: String) {
+        let wasUnsynced = state.withLock { $0.current[folder]?.file.take() != nil }
+        if wasUnsynced { planCheckpoint(if: Self.isIdle) }
+    }
+
+    /// A write or sync of a log has failed. The kernel reports that once, so a checkpoint's sync would prove nothing.
+    func noteFailure(_ failure: FileIOError) { state.withLock { $0.failure = $0.failure ?? failure } }
+
+    /// Voids the records of the logs in these folders, after syncing their files; durable on return.
+    ///
+    /// Call it before a log is cut, replaced or made anew, or a crash would bring its old bytes back. The caller must
+    /// hold no log's lock.
+    /// - Complexity: no I/O for a folder without records.
+    package func release(_ folders: [String]) throws(SegmentedLogError) {
+        let named = state.withLock { state in
+            folders.filter { state.current[$0] != nil || state.syncing[$0] != nil }
+                .map { (folder: $0, entries: [state.current[$0], state.syncing[$0]].compactMap(\.self)) }
+        }
+        guard !named.isEmpty else { return }
+        try onDisk { () throws(FileIOError) in
+            for entry in named.flatMap(\.entries) { try sync(entry) }
+            var count = 0
+            let isWritten = try write { batch in
+                while count < named.count,
+                    batch.add(.release, path: named[count].folder, rootBytes: paths.root.utf8.count)
+                { count += 1 }
+            } noting: { state in
+                for (folder, _) in named[..<count] { (state.current[folder], state.syncing[folder]) = (nil, nil) }
+            }
+            guard !isWritten || count < named.count else { return }
+            try maintenance.withLock { (_) throws(FileIOError) in try checkpoint(isUrgent: true) }
+        }
+        planCheckpoint { $0.ring.usedShare >= 0.5 || Self.isIdle($0) }
+    }
+
+    // MARK: checkpoints
+
+    private static func isIdle(_ state: State) -> Bool { state.current.values.allSatisfy { $0.file == nil } }
+
+    private func planCheckpoint(if isDue: (State) -> Bool) {
+        let isNew = state.withLock { state in
+            guard !state.isCheckpointPlanned, !state.ring.isEmpty, state.failure == nil, isDue(state) else {
+                return false
+            }
+            state.isCheckpointPlanned = true
+            return true
+        }
+        guard isNew else { return }
+        background { [self] in
+            // The next append reports a failure.
+            maintenance.withLock { _ in try? checkpoint(isUrgent: false) }
+            state.withLock { $0.isCheckpointPlanned = false }
+            planCheckpoint(if: Self.isIdle)
+        }
+    }
+
+    /// Syncs the logs that have records, and then voids those. Appends go on meanwhile. The caller holds `maintenance`.
+    private func checkpoint(isUrgent: Bool) throws(FileIOError) {
+        try checkHealth()
+        let (journal, ring, entries) = state.withLock { state in
+            state.syncing = exchange(&state.current, with: [:])
+            return (state.file, state.ring, state.syncing)
+        }
+        guard let journal, !ring.isEmpty else { return }
+        for (_, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.file != nil {
+            try sync(entry)
+            if !isUrgent, state.withLock({ $0.ring.usedShare }) < 0.75 { options.pause() }
+        }
+        try checkHealth()
+        try failingForGood { () throws(FileIOError) in try journal.storeCheckpoint(ring.head.sequence) }
+        state.withLock { state in
+            state.ring.free(before: ring.head)
+            state.syncing = [:]
+            state.statistics.checkpoints += 1
+        }
+    }
+
+    private func sync(_ entry: Entry) throws(FileIOError) {
+        guard let file = entry.file else { return }
+        try failingForGood { () throws(FileIOError) in try file.sync() }
+        // A write of the log itself may have got this sync's error. It has reported that when it unlocks.
+        entry.log?.writer.withLock { _ in }
+    }
+
+    private func checkHealth() throws(FileIOError) {
+        if let failure = state.withLock({ $0.failure }) { throw failure }
+    }
+
+    private func failingForGood(_ operation: () throws(FileIOError) -> Void) throws(FileIOError) {
+        do throws(FileIOError) {
+            try operation()
+        } catch {
+            noteFailure(error)
+            throw error
+        }
+    }
+}
