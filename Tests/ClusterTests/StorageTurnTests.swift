@@ -64,4 +64,28 @@ import Testing
         #expect(receipts[0].failure != nil && receipts[1].failure == nil)
         #expect(logs[1].0.durableIndex == 1)
     }
+
+    @Test func smallAppendsShareOnePassOnceTheJournalExists() throws {
+        try files.createDirectory("data/node/raft")
+        var options = LogJournal.Options()
+        (options.fileBytes, options.savingsBeforeCreation) = (64 * 1024, 2)
+        let journal = LogJournal(
+            directory: "data", id: 1, fileSystem: files, options: options, isAllowed: { true }, background: { $0() })
+        let requests = try (0..<4).map { number in
+            let log = try SegmentedLog.open(
+                directory: "data/\(number)", fileSystem: files, options: SegmentedLog.Options(), floor: nil,
+                journal: journal)
+            let state = try HardStateFile.open(path: "data/\(number).state", fileSystem: files)
+            // The last one holds a vote.
+            return work(number, number == 3 ? 1 : 2, (log, state), entries: 1...2)
+        }
+        func groups(batchesGain: Bool) -> [[UInt64]] {
+            StorageTurn(requests).passes(batchesGain: batchesGain).map { $0.map { $0[0].group.rawValue } }
+        }
+        #expect(groups(batchesGain: false) == [[3], [0], [1], [2]])
+        #expect(journal.isReady && groups(batchesGain: false) == [[0, 1, 2], [3]])
+        let receipts = StorageTurn(requests).passes(batchesGain: true).flatMap(StorageTurn.performTogether)
+        #expect(receipts.map(\.isJournaled) == [true, true, true, false] && journal.statistics.writes == 1)
+        #expect(requests.allSatisfy { $0.log.durableIndex == 2 })
+    }
 }

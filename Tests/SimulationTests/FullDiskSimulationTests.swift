@@ -22,6 +22,8 @@ import Testing
     private final class Run {
         let cluster: SimulatedCluster
         private(set) var live: [Int] = []
+        /// Whether the first node's disk was full at some time. Trimming its log may give it a little room again.
+        private(set) var wasFirstFull = false
         private var next = 0
 
         init(seed: UInt64, disks: [Int], history: Bool? = nil) throws {
@@ -54,6 +56,7 @@ import Testing
                     }
                     next += 1
                 }
+                if cluster.nodes[0].node?.host.inbox.diskRoom == .full { wasFirstFull = true }
             }
             return live.count - before
         }
@@ -134,7 +137,8 @@ import Testing
     @Test(arguments: 0..<2 as Range<UInt64>) func aFullFollowerGetsOutWhenTheKeysAreDeleted(seed: UInt64) throws {
         let run = try Run(seed: seed, disks: [1, 8, 8].map { $0 * Self.diskBytes })
         #expect(try run.fill(upTo: 1400) >= 1400)
-        #expect(run.cluster.nodes[0].node?.host.inbox.diskRoom == .full)
+        let applied = run.cluster.nodes.map { $0.node?.statuses.status(of: .keyValue)?.appliedIndex ?? 0 }
+        #expect(run.wasFirstFull && applied[0] < applied[2] * 9 / 10, "\(applied)")
         try run.delete(atOnce: 100) { $0 > 3 }
         run.cluster.world.run(for: 15 * Self.second)
         try run.expectRecovery()

@@ -117,9 +117,10 @@ import Testing
             run.topic.map { $0.id != first.id } == true && run.isSettled
         }
         #expect(isBack, "seed \(seed): the new topic is not there")
-        for _ in 0..<50 {
+        // Two of three go to a node that does not lead.
+        for _ in 0..<100 {
             oracle.produce(in: run.cluster)
-            run.world.run(for: 20_000_000)
+            run.world.run(for: 10_000_000)
         }
         run.world.run(for: 5 * Self.second)
         try oracle.check(run.cluster, seed: seed)

@@ -75,6 +75,8 @@ final class SimulatedNode: HostEnvironment {
     private(set) var hasDeparted = false
     private var inbox: HostInbox?
     private(set) var executor = SimulatedExecutor()
+    /// The journal's background work, which often waits for several turns.
+    private var journaling = SimulatedExecutor()
     /// Increases at each start, stop and crash. Events scheduled in an earlier epoch are ignored.
     private(set) var epoch = 0
     private var storageQueue: [StorageRequest] = []
@@ -144,6 +146,11 @@ final class SimulatedNode: HostEnvironment {
         var options = Node.Options(directory: "data", seed: cluster.world.random.next())
         options.log.segmentBytes = 16 * 1024
         options.storage.lsm.memtableBytes = 64 * 1024
+        journaling = SimulatedExecutor()
+        options.journaling = journaling
+        options.journal = LogJournal.Options()
+        options.journal?.fileBytes = 96 * 1024
+        options.journal?.savingsBeforeCreation = 3
         options.engine = cluster.engine
         options.rack = rack
         options.partitionsMax = cluster.partitionsMax
@@ -218,7 +225,8 @@ final class SimulatedNode: HostEnvironment {
         guard let node else { return }
         node.host.sealLogs()
         let requests = storageUnderWay + storageQueue
-        for batch in StorageTurn(requests).batches { perform(batch) }
+        perform(requests)
+        try? node.journal?.close()
         node.host.close()
         node.store?.close()
         node.consumerGroups.close()
@@ -260,6 +268,7 @@ final class SimulatedNode: HostEnvironment {
         if fileSystem.counters != calls { Issue.record("the host's thread must never touch the disk") }
         for work in executor.takeAll() { work() }
         if cluster.world.random.chance(0.02) { _ = try? node.store?.performMaintenance() }
+        if cluster.world.random.chance(0.1) { for work in journaling.takeAll() { work() } }
         if cluster.world.now >= nextPoll {
             nextPoll = cluster.world.now + Self.pollInterval
             node.consumerGroups.poll()
@@ -271,8 +280,10 @@ final class SimulatedNode: HostEnvironment {
         scheduleTurn(after: isIdle ? due - cluster.world.now : 10_000)
     }
 
-    func submit(_ request: StorageRequest) {
-        storageQueue.append(request)
+    func submit(_ request: StorageRequest) { submit(together: [request]) }
+
+    func submit(together requests: [StorageRequest]) {
+        storageQueue += requests
         runStorage(epoch)
     }
 
@@ -288,7 +299,7 @@ final class SimulatedNode: HostEnvironment {
         if diskStalledUntil > cluster.world.now { delay += diskStalledUntil - cluster.world.now }
         cluster.world.after(delay) { [weak self] in
             guard let self, epoch == self.epoch else { return }
-            for batch in StorageTurn(storageUnderWay).batches { perform(batch) }
+            perform(storageUnderWay)
             storageUnderWay = []
             storageBusy = false
             storageSince = nil
@@ -309,15 +320,17 @@ final class SimulatedNode: HostEnvironment {
         cluster.world.after(UInt64(syncs) * cluster.syncTime) { [weak self] in
             guard let self, epoch == self.epoch else { return }
             storageUnderWay.removeFirst(run.count)
-            perform([run])
+            perform(pass: [run])
             runOneByOne(Array(runs.dropFirst()), epoch)
         }
     }
 
-    private func perform(_ batch: [StorageTurn.Run]) {
-        var receipts =
-            cluster.world.random.chance(0.5)
-            ? StorageTurn.performTogether(batch) : batch.map { $0[0].perform(with: Array($0.dropFirst())) }
+    private func perform(_ requests: [StorageRequest]) {
+        for pass in StorageTurn(requests).passes(batchesGain: cluster.world.random.chance(0.5)) { perform(pass: pass) }
+    }
+
+    private func perform(pass: [StorageTurn.Run]) {
+        var receipts = StorageTurn.performTogether(pass)
         for (peer, batch) in StorageReceipt.drainAnswers(of: &receipts) { send(batch, lane: .control, to: peer) }
         for receipt in receipts {
             cluster.world.note(receipt.group.rawValue, receipt.sequence)

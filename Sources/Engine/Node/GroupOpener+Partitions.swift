@@ -60,7 +60,7 @@ extension GroupOpener {
         }
         do throws(NodeError) {
             let files = GroupFiles(
-                name: partition.stem, folder: partition.isCoordinator ? "\(partition.title)/log" : partition.title,
+                name: partition.stem, folder: partition.logFolder,
                 isIndexed: partition.isCoordinator, initial: partition.initial,
                 segmentBytes: partition.settings.segmentBytes, isOnlyReplica: partition.isOnlyReplica,
                 peerCopy: partition.peerCopy)
@@ -160,6 +160,12 @@ extension GroupOpener {
             }
         }
         try onDisk { () throws(FileIOError) in try fileSystem.syncDirectory(options.directory) }
+        do throws(SegmentedLogError) {
+            // The journal keeps files open, and their space would not come back.
+            try journal?.release(partitions.map { "\(options.directory)/\($0.logFolder)" })
+        } catch {
+            throw .log(error)
+        }
         try finishRemoval(of: doomed)
         for partition in partitions { budget.release(partition.group) }
     }
@@ -192,4 +198,9 @@ extension GroupOpener {
             try onDisk { () throws(FileIOError) in try fileSystem.removeTree(doomed) }
         }
     }
+}
+
+extension HeldPartition {
+    /// Relative to the data folder.
+    fileprivate var logFolder: String { isCoordinator ? "\(title)/log" : title }
 }

@@ -19,6 +19,7 @@ struct GroupOpener: Sendable {
     let budget: GroupBudget
     /// Returns monotonic nanoseconds.
     let clock: @Sendable () -> UInt64
+    var journal: LogJournal?
 
     var raftFolder: String { options.directory + "/node/raft" }
 
@@ -190,7 +191,8 @@ struct GroupOpener: Sendable {
         logOptions.naming = files.isIndexed ? .index : .offset
         if let segmentBytes = files.segmentBytes { logOptions.segmentBytes = segmentBytes }
         return try SegmentedLog.open(
-            directory: directory(of: files), fileSystem: fileSystem, options: logOptions, floor: floor)
+            directory: directory(of: files), fileSystem: fileSystem, options: logOptions, floor: floor, journal: journal
+        )
     }
 
     /// Loads the membership from its file and the log. A missing or damaged file is recreated if the log starts at

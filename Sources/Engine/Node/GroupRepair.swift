@@ -40,6 +40,7 @@ public enum GroupRepair {
         of name: String, in directory: String, engine: StorageEngineKind?, cluster: FormedCluster?,
         fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
+        try JournalRepair.settle(directory, fileSystem: fileSystem)
         let gaps = NumberGaps(unixMilliseconds: WallClock.unixMilliseconds())
         if name == "keyvalue" {
             return try acceptLoss(
@@ -101,6 +102,7 @@ public enum GroupRepair {
         ofSingleReplica name: String, on node: Member, founders: [Member], in directory: String,
         fileSystem: any FileSystem
     ) throws(NodeError) -> Report? {
+        try JournalRepair.settle(directory, fileSystem: fileSystem)
         let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
         let named = state.records.flatMap { topic in
             topic.partitions.enumerated().filter { "\(topic.name)-\($0.offset)" == name }.map(\.element)
@@ -128,6 +130,7 @@ public enum GroupRepair {
     package static func acceptLoss(
         ofUnsyncedRecords name: String, founders: [Member], in directory: String, fileSystem: any FileSystem
     ) throws(NodeError) -> Bool {
+        try JournalRepair.settle(directory, fileSystem: fileSystem)
         let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
         let topic = state.records.first { topic in topic.partitions.indices.contains { "\(topic.name)-\($0)" == name } }
         guard let topic, topic.settings.flush != .sync else { return false }

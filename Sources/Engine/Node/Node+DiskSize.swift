@@ -15,6 +15,7 @@ extension Node.Options {
         else { return options }
         let reserve = max(space.reserveBytes, 8 * UInt64(LSMOptions.memtableBytesMin))
         options.reserveBytes = reserve
+        if let bytes = journal?.fileBytes { options.journal?.fileBytes = min(bytes, Int(reserve / 4) / 4096 * 4096) }
         options.log.segmentBytes = min(log.segmentBytes, reserve)
         options.storage.lsm.memtableBytes = min(storage.lsm.memtableBytes, Int(reserve / 4))
         // The memory that this saves spares writers the wait for each of the many flushes.

@@ -51,6 +51,10 @@ public final class Node {
         package var scanning: (any BlockingExecutor)?
         /// Where changes are matched with watches; nil: with reads.
         package var watchMatching: WatchHub.Matching?
+        /// With nil, each log syncs itself. Otherwise the node's owner should close ``Node/journal`` after the last write.
+        package var journal: LogJournal.Options?
+        /// Where the journal is made and checkpointed; nil: where partitions are opened.
+        package var journaling: (any BlockingExecutor)?
         /// The disk's reserve when the node started.
         var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
         /// Creates the default options for a data folder.
@@ -80,6 +84,8 @@ public final class Node {
     public let topics: TopicTable
     /// The latest status of each group, readable from any thread.
     public let statuses: StatusTable
+    /// Makes small appends to many logs durable with one write.
+    package let journal: LogJournal?
     let controller: ControllerView
     let keeper: PartitionKeeper
 
@@ -104,9 +110,12 @@ public final class Node {
         }
         let registry = try GroupRegistry.open(
             directory: options.directory, mustExist: options.expectsRegistry, fileSystem: fileSystem)
+        journal = try Self.openJournal(
+            options, hasPeers: host.members.current.voters.count > 1, fileSystem, inbox,
+            on: options.journaling ?? opening)
         let opener = GroupOpener(
             clusterID: cluster.id, options: options, fileSystem: fileSystem, registry: registry, members: host.members,
-            diagnostics: inbox.diagnostics, budget: budget, clock: clock)
+            diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal)
         let founding = ClusterMembership(founders: cluster.founders).initial
         try opener.finishRemovals()
         let consumerGroups = ReplicatedGroups(

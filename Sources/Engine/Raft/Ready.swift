@@ -43,6 +43,12 @@ public struct Ready: Sendable {
         snapshot != nil || !entries.isEmpty || truncateFrom != nil || hardState != nil
     }
 
+    /// Whether the host has nothing to carry out.
+    package var isEmpty: Bool {
+        messages.isEmpty && !needsStorage && afterDurable.isEmpty && commit == nil && reads.isEmpty
+            && droppedReads.isEmpty && configuration == nil && softState == nil && snapshotsNeeded.isEmpty
+    }
+
     /// Clears all fields and keeps the arrays' capacity.
     public mutating func removeAll() {
         messages.removeAll(keepingCapacity: true)

@@ -1,5 +1,6 @@
-// The node's disk and the key-value store's files in the Prometheus text format.
+// The node's disk, its journal and the key-value store's files in the Prometheus text format.
 package import FileIO
+package import SegmentedLog
 package import Storage
 package import Telemetry
 
@@ -23,6 +24,21 @@ extension NodeMetrics {
         for reading in readings {
             text.family(reading.name, reading.kind, reading.help)
             text.sample(reading.name, [], Double(reading.value))
+        }
+    }
+
+    package static func write(_ journal: LogJournal.Statistics, to text: inout PrometheusText) {
+        let counts: [(name: String, help: String, value: UInt64)] = [
+            ("strata_journal_writes_total", "Durable writes of the journal that the logs share.", journal.writes),
+            ("strata_journal_appends_total", "Appends to logs that those writes made durable.", journal.appends),
+            (
+                "strata_journal_checkpoints_total", "Times that the logs were synced to free the journal.",
+                journal.checkpoints
+            ),
+        ]
+        for count in counts {
+            text.family(count.name, .counter, count.help)
+            text.sample(count.name, [], Double(count.value))
         }
     }
 

@@ -8,6 +8,7 @@ import GroupService
 import KeyValue
 package import Logging
 import Raft
+import SegmentedLog
 package import ServerConfig
 import Storage
 import Telemetry
@@ -85,6 +86,7 @@ package final class NodeMetrics: Sendable {
             Self.write(services.removals, to: &text)
             Self.write(services.keyValue.statistics, to: &text)
             if let activity = services.store?.activity { Self.write(activity, to: &text) }
+            if let journal = services.journal { Self.write(journal.statistics, to: &text) }
             if let space = services.disk.space { Self.write(space, to: &text) }
         }
         return registry.exposition() + text.text

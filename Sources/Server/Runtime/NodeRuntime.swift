@@ -1,5 +1,5 @@
 // The threads of a running node: the host's thread, log writers, pools for blocking tasks, and the store's maintenance
-// thread. They connect the engine, which never waits, to the disk, the clock and the peers.
+// threads. They connect the engine, which never waits, to the disk, the clock and the peers.
 package import AccessControl
 import Base
 package import Broker
@@ -12,22 +12,18 @@ import KeyValue
 package import Logging
 import PeerNetworking
 import Raft
-import ReplicatedStore
+import SegmentedLog
 package import Storage
 package import StrataNode
 import Synchronization
 
 package final class NodeRuntime: Sendable {
-    /// Log writers; groups are spread over them.
-    static let storageThreads = 2
+    /// Log writers. The first takes all groups' small appends once the journal exists. The groups' other requests are
+    /// spread over the rest, so that a vote, a seal or a large append holds up no small one.
+    static let storageThreads = 3
+    /// Nanoseconds for which the journal's background work leaves the disk alone after each write or sync.
+    static let journalPause: UInt64 = 500_000
     static let readThreads = 2
-    /// The intervals of the store's maintenance, in nanoseconds: while entries are being applied, and while idle.
-    static let maintenanceInterval: UInt64 = 10_000_000
-    static let idleMaintenanceInterval: UInt64 = 50_000_000
-    /// Nanoseconds after which maintenance tries again what the disk had no space for.
-    static let fullDiskInterval: UInt64 = 200_000_000
-    /// Clients' threads run first, but maintenance still gets a quarter of a processor that one of them wants.
-    static let maintenanceNiceness: Int32 = 5
     /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
     /// Nanoseconds for which changes are collected before they are matched with watches.
@@ -45,6 +41,9 @@ package final class NodeRuntime: Sendable {
     private let applying = BlockingPool(name: "strata-apply", threads: 1)
     /// Opens partitions and writes the node's own files.
     let opening = BlockingPool(name: "strata-open", threads: 1)
+    /// Makes the journal, and syncs the logs that it holds bytes of.
+    private let journaling: BlockingPool = BlockingPool(name: "strata-journal", threads: 1)
+    private let journal: Mutex<LogJournal?> = Mutex(nil)
     /// Hashes whole stores and logs, and prepares backups: one at a time, at low priority.
     private let hashing = BlockingPool(name: "strata-hash", threads: 1, niceness: WorkerThread.bulkNiceness)
     private let stateHash = Mutex<NodeStateHash?>(nil)
@@ -56,7 +55,7 @@ package final class NodeRuntime: Sendable {
     private let runner: HostRunner
     private let storage: [StorageThread]
     private let stopping = Atomic<Bool>(false)
-    private let maintenance = MaintenanceWatch()
+    private let maintenance: StoreMaintenance
     private let threads = Mutex<[WorkerThread]>([])
     private let logger: Logger
     private let metrics: NodeMetrics
@@ -70,6 +69,7 @@ package final class NodeRuntime: Sendable {
         self.inbox = inbox
         self.logger = logger
         self.metrics = metrics
+        maintenance = StoreMaintenance(inbox: inbox)
         storage = (0..<Self.storageThreads).map { number in
             StorageThread(name: "strata-log-\(number)", inbox: inbox, batches: fileSystem.batchesGain) {
                 metrics.logWrite(nanoseconds: $0, syncs: $1)
@@ -96,6 +96,7 @@ package final class NodeRuntime: Sendable {
         /// Collects the current statistics of the node's topics.
         package var brokerStatistics: @Sendable () -> BrokerStatistics
         var removals: RemovalCounters
+        var journal: LogJournal?
         package var disk: DiskWatermark
     }
 
@@ -118,6 +119,9 @@ package final class NodeRuntime: Sendable {
                     chunkThreads: chunkThreads, inbox: inbox, transport: transport, maintenance: maintenance)
                 var options: Node.Options = options
                 options.scanning = scanning
+                options.journaling = journaling
+                options.journal = LogJournal.Options()
+                options.journal?.pause = { MonotonicClock.sleep(until: MonotonicClock.now() + Self.journalPause) }
                 options.watchMatching = WatchHub.Matching(on: watching) {
                     MonotonicClock.sleep(until: MonotonicClock.now() + Self.watchLinger)
                 }
@@ -125,11 +129,13 @@ package final class NodeRuntime: Sendable {
                     let node = try Node(
                         cluster: cluster, member: member, options: options, fileSystem: fileSystem, inbox: inbox,
                         environment: environment, blocking: blocking, opening: opening, clock: MonotonicClock.now)
+                    journal.withLock { $0 = node.journal }
                     node.host.membershipObserver = declared
                     node.host.departed = departed
                     let status = NodeStatusReader(node: node, cluster: cluster, member: member)
                     status.catchUp.start()
-                    startMaintenance(of: node)
+                    let maintainers = node.store.map(maintenance.start) ?? []
+                    threads.withLock { $0 += maintainers }
                     startWaking(waitersOf: node)
                     startUpkeep(of: node)
                     let hashes = NodeStateHash(
@@ -147,7 +153,7 @@ package final class NodeRuntime: Sendable {
                             store: node.store, snapshots: node.host.snapshotCounters,
                             brokerStatistics: {
                                 BrokerStatistics(topics: topics, statuses: statuses, members: members)
-                            }, removals: topics.removals, disk: node.broker.disk))
+                            }, removals: topics.removals, journal: node.journal, disk: node.broker.disk))
                     run(node, status: status, failed: failed)
                 } catch {
                     continuation.resume(throwing: error)
@@ -161,6 +167,7 @@ package final class NodeRuntime: Sendable {
     package func stop() {
         stopping.store(true, ordering: .sequentiallyConsistent)
         runner.stop()
+        maintenance.stop()
         stateHash.withLock { $0 }?.stop()
         for thread in threads.withLock({ $0 }) where !thread.join(seconds: 5) {
             logger.warning("a thread of the node did not end in time")
@@ -168,7 +175,13 @@ package final class NodeRuntime: Sendable {
         for thread in storage { thread.stop() }
         snapshotThread.stop()
         chunkThreads.stop()
-        for pool in [applying, fetching, opening, hashing, scanning, watching, blocking] { pool.stop() }
+        for pool in [applying, fetching, opening, hashing, scanning, watching, blocking, journaling] { pool.stop() }
+        do throws(FileIOError) {
+            // A disk that is stuck must not hold up the exit.
+            if storage.allSatisfy({ $0.busySince == nil }) { try journal.withLock { $0 }?.close() }
+        } catch {
+            logger.warning("the journal stays for the next start", metadata: ["why": "\(error)"])
+        }
     }
 
     private func run(_ node: Node, status: NodeStatusReader, failed: @escaping @Sendable (String) -> Void) {
@@ -218,60 +231,6 @@ package final class NodeRuntime: Sendable {
         }
         threads.withLock { $0.append(thread) }
     }
-
-    private func startMaintenance(of node: Node) {
-        guard let store = node.store else { return }
-        let (inbox, maintenance) = (inbox, maintenance)
-        maintenance.begin { store.needsBackpressure }
-        let thread = WorkerThread(name: "strata-flush", niceness: Self.maintenanceNiceness) { [self] in
-            let pause = Wakeup()
-            var applied = store.applied.index
-            while !stopping.load(ordering: .relaxed) {
-                do throws(StorageError) {
-                    while !stopping.load(ordering: .relaxed), try stepAndRest(store, pause) {}
-                    maintenance.progress()
-                } catch  where error.isOnlyLackOfSpace {
-                    // Entries wait in memory. The node must stay able to lead, because only deletions can help.
-                    maintenance.progress()
-                    pause.sleep(nanoseconds: Self.fullDiskInterval)
-                } catch {
-                    // Nobody waits for a store that is out of service.
-                    maintenance.begin { false }
-                    let reason = "the store's background work failed: \(error)"
-                    let isNodes = error.scope == .node
-                    inbox.post(
-                        .run { host in
-                            if isNodes {
-                                host.stop(because: reason)
-                            } else {
-                                host.setUnavailable(.keyValue, because: reason)
-                            }
-                        }, lane: .control)
-                    return
-                }
-                let isIdle = store.applied.index == applied
-                applied = store.applied.index
-                pause.sleep(nanoseconds: isIdle ? Self.idleMaintenanceInterval : Self.maintenanceInterval)
-            }
-        }
-        threads.withLock { $0.append(thread) }
-    }
-}
-
-extension NodeRuntime {
-    /// Runs one step of maintenance, and then leaves the machine to the log. False if there was nothing to do.
-    private func stepAndRest(_ store: any KeyValueStore, _ pause: Wakeup) throws(StorageError) -> Bool {
-        let (begun, applied): (UInt64, UInt64) = (MonotonicClock.now(), store.applied.index)
-        guard try store.performMaintenance() else { return false }
-        maintenance.progress()
-        var rest: MaintenanceRest = MaintenanceRest(afterStepFrom: begun, to: MonotonicClock.now(), applied: applied)
-        while let nanoseconds: UInt64 = rest.next(
-            now: MonotonicClock.now(), slack: store.maintenanceSlack, applied: store.applied.index)
-        {
-            pause.sleep(nanoseconds: nanoseconds)
-        }
-        return true
-    }
 }
 
 /// The host's environment: queues that feed the other threads and the sockets.
@@ -283,11 +242,11 @@ private final class RuntimeEnvironment: HostEnvironment {
     private let chunkThreads: BlockingPool
     private let inbox: HostInbox
     private let transport: any PeerTransport
-    private let maintenance: MaintenanceWatch
+    private let maintenance: StoreMaintenance
 
     init(
         storage: [StorageThread], fetching: BlockingPool, applying: BlockingPool, snapshotThread: BlockingPool,
-        chunkThreads: BlockingPool, inbox: HostInbox, transport: any PeerTransport, maintenance: MaintenanceWatch
+        chunkThreads: BlockingPool, inbox: HostInbox, transport: any PeerTransport, maintenance: StoreMaintenance
     ) {
         self.maintenance = maintenance
         self.snapshotThread = snapshotThread
@@ -299,8 +258,19 @@ private final class RuntimeEnvironment: HostEnvironment {
         self.transport = transport
     }
 
-    func submit(_ request: StorageRequest) {
-        storage[Int(request.group.rawValue % UInt64(storage.count))].submit(request)
+    func submit(_ request: StorageRequest) { submit(together: [request]) }
+
+    func submit(together requests: [StorageRequest]) {
+        let first = writer(of: requests[0])
+        if requests.indices.allSatisfy({ writer(of: requests[$0]) == first }) { return storage[first].submit(requests) }
+        for number in storage.indices {
+            let own = requests.filter { writer(of: $0) == number }
+            if !own.isEmpty { storage[number].submit(own) }
+        }
+    }
+
+    private func writer(of request: borrowing StorageRequest) -> Int {
+        request.isShared ? 0 : 1 + Int(request.group.rawValue % UInt64(storage.count - 1))
     }
 
     func fetch(_ fetch: LogFetch) {
@@ -332,7 +302,7 @@ private final class RuntimeEnvironment: HostEnvironment {
         storage.compactMap(\.busySince).min()
     }
 
-    func maintenanceStuckSince() -> UInt64? { maintenance.stuckSince() }
+    func maintenanceStuckSince() -> UInt64? { maintenance.stuckSince }
 }
 
 extension BlockingPool: BlockingExecutor {}

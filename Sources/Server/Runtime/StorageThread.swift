@@ -6,7 +6,7 @@ import Foundation
 import PeerNetworking
 import Synchronization
 
-/// One log writer. A group always goes to the same one, so that its requests stay in order.
+/// One log writer. A group's outstanding requests all go to the same one, so that they stay in order.
 final class StorageThread: @unchecked Sendable {
     /// A write that takes longer is reported. In nanoseconds.
     static let slowTime: UInt64 = 200_000_000
@@ -23,8 +23,7 @@ final class StorageThread: @unchecked Sendable {
     private let thread = Mutex<WorkerThread?>(nil)
     private let transport = Mutex<(any PeerTransport)?>(nil)
 
-    /// Starts the thread. With `batches`, drained writes of different groups go to the disk together, except snapshot
-    /// installs. Otherwise they run one by one, and each is reported when done. `measured` receives each write's
+    /// Starts the thread. `batches` says whether the backend gains from batches. `measured` receives each pass's
     /// nanoseconds and number of syncs.
     init(name: String, inbox: HostInbox, batches: Bool, measured: @escaping @Sendable (UInt64, Int) -> Void) {
         self.inbox = inbox
@@ -43,10 +42,10 @@ final class StorageThread: @unchecked Sendable {
     /// Makes this thread, instead of the host, acknowledge durable writes to other members.
     func answer(over transport: any PeerTransport) { self.transport.withLock { $0 = transport } }
 
-    func submit(_ request: StorageRequest) {
+    func submit(_ requests: [StorageRequest]) {
         condition.lock()
         let isFirst = queue.isEmpty
-        queue.append(request)
+        if isFirst { queue = requests } else { queue += requests }
         condition.unlock()
         // Signal after unlocking, or the thread would wake only to wait for the lock.
         if isFirst { condition.signal() }
@@ -63,33 +62,24 @@ final class StorageThread: @unchecked Sendable {
 
     private func loop() {
         while let requests = next() {
-            for batch in StorageTurn(requests).batches {
-                // Install snapshots last, so that the batch's other writes don't wait for them.
-                let installs = batch.filter(\.isInstall)
-                let writes = batch.filter { !$0.isInstall }
-                if batches, writes.count > 1 {
-                    time(writes) { StorageTurn.performTogether(writes) }
-                } else {
-                    for run in writes { time([run]) { [run[0].perform(with: Array(run.dropFirst()))] } }
-                }
-                for run in installs { time([run]) { [run[0].perform(with: Array(run.dropFirst()))] } }
-            }
+            for pass in StorageTurn(requests).passes(batchesGain: batches) { perform(pass) }
         }
     }
 
-    /// Performs and times one write, sends its acknowledgements to peers, and brings the receipts to the host.
-    private func time(_ runs: [StorageTurn.Run], _ write: () -> [StorageReceipt]) {
+    /// Performs and times one pass, sends its acknowledgements to peers, and brings the receipts to the host.
+    private func perform(_ runs: [StorageTurn.Run]) {
         let start = MonotonicClock.now()
         // Replacing a store may take long, and must not count as a stuck disk.
         if !runs.contains(where: \.isInstall) { busySinceOrZero.store(start, ordering: .relaxed) }
-        var receipts = write()
+        var receipts = StorageTurn.performTogether(runs)
         busySinceOrZero.store(0, ordering: .relaxed)
         let taken = MonotonicClock.now() - start
         if taken > Self.slowTime {
             inbox.diagnostics.report(
                 .slowSync, "a write of \(runs.count) logs with its sync took \(taken / 1_000_000) ms")
         }
-        measured(taken, runs.reduce(0) { $0 + $1[0].syncs(with: Array($1.dropFirst())) })
+        let saved = max(0, receipts.count(where: \.isJournaled) - 1)
+        measured(taken, runs.reduce(0) { $0 + $1[0].syncs(with: Array($1.dropFirst())) } - saved)
         if let transport = transport.withLock({ $0 }) {
             for (peer, batch) in StorageReceipt.drainAnswers(of: &receipts) {
                 transport.send(batch, lane: .control, to: peer)

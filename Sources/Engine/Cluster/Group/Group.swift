@@ -82,6 +82,17 @@ final class Group {
         absorb(frames: frames)
     }
 
+    /// Advances the core's timers. Most ticks do nothing else, and the turn then passes a partition's group over.
+    func tick() {
+        core.step(.tick, log: log.view, into: &ready)
+        let isIdle =
+            id >= .firstPartition && ready.isEmpty && proposals.isEmpty && reads.isEmpty && waiters.isEmpty
+            && applier.applied >= applier.committed && !log.hasPendingRead
+        if isIdle { return }
+        context.schedule.touch(self)
+        absorb(frames: nil)
+    }
+
     /// Tells the core that the process was paused. No output is processed yet: messages that arrived meanwhile come
     /// first.
     func pause() {

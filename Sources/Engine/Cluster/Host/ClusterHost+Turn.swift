@@ -55,9 +55,9 @@ extension ClusterHost {
 
     /// Submits storage requests and sends messages.
     private func handOver(_ turn: [Group]) {
-        for group in turn {
-            for request in group.log.drainRequests() { environment.submit(request) }
-        }
+        var requests: [StorageRequest] = []
+        for group in turn { requests += group.log.drainRequests() }
+        if !requests.isEmpty { environment.submit(together: requests) }
         outbox.flush()
     }
 
@@ -244,7 +244,7 @@ extension ClusterHost {
         watchDisks()
         schedule.dropSleeping()
         for group in schedule.awake {
-            group.step(.tick)
+            group.tick()
             if group.core.leader != nil { group.reads.retry() }
             group.resumeReading()
             group.expireRequests()

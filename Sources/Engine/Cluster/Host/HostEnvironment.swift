@@ -8,6 +8,9 @@ public protocol HostEnvironment: AnyObject {
     /// cover several requests.
     func submit(_ request: StorageRequest)
 
+    /// Submits the requests of one turn, so that a log writer finds them all at once.
+    func submit(together requests: [StorageRequest])
+
     /// Reads old entries, in any order, then posts ``HostEvent/fetched(_:)``.
     func fetch(_ fetch: LogFetch)
 
@@ -37,6 +40,10 @@ public protocol HostEnvironment: AnyObject {
 }
 
 extension HostEnvironment {
+    /// By default, submits the requests one by one.
+    public func submit(together requests: [StorageRequest]) {
+        for request in requests { submit(request) }
+    }
     /// By default, every peer is reachable.
     public func canReach(_ peer: NodeID) -> Bool { true }
     /// By default, the disk never stalls.

@@ -33,6 +33,8 @@ struct LogPipeline {
     /// The actions that wait for finished requests to be durable, in request order.
     private var awaiting: [StorageRelease] = []
     private var sequence: UInt64 = 0
+    /// See ``StorageRequest/isShared``.
+    private var isShared: Bool = false
 
     init(group: GroupID, file: SegmentedLog, hardStateFile: HardStateFile, durability: WriteDurability) {
         self.group = group
@@ -67,6 +69,9 @@ struct LogPipeline {
     func frames(from: LogIndex, through: LogIndex) -> FrameBatch? {
         tail.frames(from: from, through: through) ?? catchUp.frames(from: from, through: through)
     }
+
+    /// Whether the core has asked for entries that are not in memory.
+    var hasPendingRead: Bool { pendingRead.from != nil }
 
     /// A read of old entries that some follower needs, when one is due.
     mutating func nextRead(through last: LogIndex) -> LogFetch? {
@@ -198,6 +203,10 @@ struct LogPipeline {
         // The host, not the log writer, acknowledges a snapshot: the state machine must adopt it first.
         if request.install == nil { swap(&request.answers, &release.messages) }
         request.expectation = expectation
+        if awaiting.isEmpty {
+            isShared = file.journal?.isReady == true && request.appendBytes ?? .max <= LogJournal.appendBytesMax
+        }
+        request.isShared = isShared
         finished.append(request)
         awaiting.append(release)
         release = StorageRelease()
@@ -205,7 +214,7 @@ struct LogPipeline {
 
     /// The requests for storage, in the order in which they must be carried out.
     mutating func drainRequests() -> [StorageRequest] {
-        finishRequest()
+        if request != nil { finishRequest() }
         defer { finished = [] }
         return finished
     }

@@ -39,6 +39,15 @@ public struct StorageRequest: Sendable {
     /// Messages that may leave once this is durable, and wait for nothing else.
     var answers: [Message] = []
     var expectation: ReceiptExpectation?
+    /// Whether it belongs to the log writer that all groups' small appends share. A group's outstanding requests all
+    /// have the same value, so they stay in order.
+    package internal(set) var isShared: Bool = false
+
+    /// The bytes of its entries; nil if it holds anything else.
+    var appendBytes: Int? {
+        guard hardState == nil, install == nil, truncateFrom == nil, seal == nil else { return nil }
+        return frames.reduce(0) { $0 + $1.byteCount }
+    }
 
     /// Carries the request out. Blocks; call it on a thread that may.
     ///
@@ -162,6 +171,8 @@ public struct StorageReceipt: Sendable {
     /// The error message, or nil on success.
     public var failure: String?
     var scope = FailureScope.node
+    /// Whether the entries shared a write of the journal.
+    package internal(set) var isJournaled: Bool = false
     /// The messages that waited for the requests. The host sends them unless `drainAnswers(of:)` removed them.
     private(set) var answers: [Message] = []
     /// Bytes that the log writer sent to each peer on the host's behalf.

@@ -1,5 +1,6 @@
 // Arranges a log writer's queued requests: it merges requests that can share a write, and batches the writes of all
 // groups. Requests of one group run in order; requests of different groups may run in any order.
+import FileIO
 import SegmentedLog
 
 /// The plan for one turn of a log writer.
@@ -41,6 +42,40 @@ public struct StorageTurn {
         self.batches = batches.map { $0.filter(\.storesHardState) + $0.filter { !$0.storesHardState } }
     }
 
+    /// Divides the batches into passes. A log writer performs each with ``performTogether(_:)``, and reports it at once.
+    ///
+    /// Appends that need at most the journal's write go first, all in one pass. A snapshot's install goes last.
+    /// - Parameter batchesGain: whether the other runs are faster together too.
+    package func passes(batchesGain: Bool) -> [[Run]] {
+        var passes: [[Run]] = []
+        for batch in batches {
+            guard batch.count > 1 else {
+                passes.append(batch)
+                continue
+            }
+            let journal = batch[0][0].log.journal
+            let isReady = journal?.isReady == true
+            var (quick, slow, installs): ([Run], [Run], [Run]) = ([], [], [])
+            var unshared = 0
+            for run in batch {
+                let isSmall = run.isSmallAppend
+                if isSmall, isReady || run[0].durability == .process {
+                    quick.append(run)
+                } else if run.isInstall {
+                    installs.append(run)
+                } else {
+                    slow.append(run)
+                    if isSmall { unshared += 1 }
+                }
+            }
+            if unshared > 1 { journal?.noteMissedSavings(unshared - 1) }
+            if !quick.isEmpty { passes.append(quick) }
+            if batchesGain, !slow.isEmpty { passes.append(slow) } else { passes += slow.map { [$0] } }
+            passes += installs.map { [$0] }
+        }
+        return passes
+    }
+
     /// Performs one batch, appending all groups' entries together. Call it on a thread that may block.
     /// - Returns: the receipts in the order of the runs.
     public static func performTogether(_ batch: [Run]) -> [StorageReceipt] {
@@ -70,6 +105,7 @@ public struct StorageTurn {
             do throws(SegmentedLogError) {
                 if let failure = append.failure { throw failure }
                 try batch[position][0].recordNewSegment()
+                receipts[position].isJournaled = append.isJournaled
             } catch {
                 receipts[position] = StorageReceipt(
                     group: receipts[position].group, sequence: receipts[position].sequence, failed: error)
@@ -82,6 +118,15 @@ public struct StorageTurn {
 extension StorageTurn.Run {
     /// Whether the run starts by installing a received snapshot.
     public var isInstall: Bool { self[0].install != nil }
+
+    fileprivate var isSmallAppend: Bool {
+        var bytes = 0
+        for place in indices {
+            guard let count = self[place].appendBytes else { return false }
+            bytes += count
+        }
+        return bytes <= LogJournal.appendBytesMax
+    }
 
     /// Holds a term or a vote.
     fileprivate var storesHardState: Bool { contains { $0.hardState != nil } }

@@ -34,6 +34,9 @@ public enum FeatureLevel {
     /// key-value command, and step 12).
     package static let writeChains: UInt32 = 7
 
+    /// The journal of a node's logs, which an older version would not replay.
+    package static let journal: UInt32 = 7
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 

@@ -322,6 +322,8 @@ public struct ClusterRestore {
         _ directory: String, member: Member, founders: [Member], clusterID: String, unixMilliseconds: Int64,
         fileSystem: any FileSystem
     ) throws -> (membership: ClusterMembership, lost: [String]) {
+        // What only a lost journal held is lost like the entries that only the peers had.
+        _ = try JournalRepair.acceptLoss(in: directory, fileSystem: fileSystem)
         let takeover = ClusterRestore(
             directory: directory, member: member, clusterID: clusterID,
             controller: try lastState(in: directory, founders: founders, fileSystem),

@@ -142,17 +142,22 @@ struct StorageRepairCommand: ParsableCommand {
     @Flag(help: "Write node/raft/registry anew from the state files that are there.")
     var registry = false
 
+    @Flag(help: "Write what the journal of a crashed node holds to its logs, as its next start would.")
+    var journal: Bool = false
+
     @Option(
-        help: "The node's data folder, for --accept-loss and --registry; the node must not be running.",
+        help: "The node's data folder, for --accept-loss, --registry and --journal; the node must not be running.",
         transform: TypedOption.path)
     var data: String?
 
     func validate() throws {
-        let orders = (salvage == nil ? 0 : 1) + (acceptLoss == nil ? 0 : 1) + (registry ? 1 : 0)
-        guard orders == 1 else { throw ValidationError("give one of --salvage, --accept-loss and --registry.") }
+        let orders = (salvage == nil ? 0 : 1) + (acceptLoss == nil ? 0 : 1) + (registry ? 1 : 0) + (journal ? 1 : 0)
+        guard orders == 1 else {
+            throw ValidationError("give one of --salvage, --accept-loss, --registry and --journal.")
+        }
         guard (salvage == nil) == (to == nil) else { throw ValidationError("--salvage and --to belong together.") }
         guard (salvage == nil) == (data != nil) else {
-            throw ValidationError("--data belongs to --accept-loss and --registry.")
+            throw ValidationError("--data belongs to --accept-loss, --registry and --journal.")
         }
         guard engine == nil || acceptLoss == "keyvalue" else {
             throw ValidationError("--engine belongs to --accept-loss keyvalue.")
@@ -169,7 +174,15 @@ struct StorageRepairCommand: ParsableCommand {
         do {
             let lock = try disk.lock(data + "/node")
             defer { lock.release() }
-            if let acceptLoss {
+            if journal {
+                try JournalRepair.settle(data, fileSystem: disk)
+                StandardOutput.write("the logs hold all that the journal held")
+            } else if acceptLoss == JournalRepair.name {
+                let damage = try JournalRepair.acceptLoss(in: data, fileSystem: disk)
+                StandardOutput.write(
+                    damage.map { "LOST: the entries that only the journal held (\($0)); start the node" }
+                        ?? "the journal was intact, and nothing is lost")
+            } else if let acceptLoss {
                 try accept(acceptLoss, data, disk)
             } else {
                 let names = try GroupRegistry.rebuild(directory: data, fileSystem: disk)

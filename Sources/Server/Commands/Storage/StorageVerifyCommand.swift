@@ -7,6 +7,7 @@ import SegmentedLog
 import ServerConfig
 import Storage
 import StrataNode
+import UserInput
 
 /// Verifies the stores and logs that it finds in a folder or below it.
 struct StorageVerifyCommand: ParsableCommand {
@@ -15,14 +16,15 @@ struct StorageVerifyCommand: ParsableCommand {
         discussion: """
             Ends with status 1 when something is damaged, or when the files of a node contradict each other. Ends with \
             status 3 when a log ends with an interrupted write, which opening it would cut off: harmless after a \
-            crash, as none of it was acknowledged. The stores must not be open. An index file that opening \
-            rebuilds is named, but is no damage.
+            crash, as none of it was acknowledged. Also ends with 3 when logs lack what the node's journal holds. The \
+            stores must not be open. An index file that opening rebuilds is named, but is no damage.
             """)
 
     @Argument(help: "The folder; a node's data folder, a single store or a single log.")
     var directory: String
 
     func run() throws {
+        try checkJournal()
         let files = try StorageCommand.attempt { () throws(StorageError) in
             try StorageInspection.verify(directory, fileSystem: PosixFileSystem())
         }
@@ -62,6 +64,22 @@ struct StorageVerifyCommand: ParsableCommand {
             throw CommandError.torn("\(torn) of \(all) end with an interrupted write, the others are good")
         }
         StandardOutput.write("all \(all) are good")
+    }
+
+    /// After a power cut the logs look damaged until the journal has been written to them.
+    private func checkJournal() throws {
+        let unsettled: [String]
+        do throws(SegmentedLogError) {
+            unsettled = try LogJournal.unsettledFiles(directory: directory, fileSystem: PosixFileSystem())
+        } catch {
+            throw CommandError.failed(
+                error.description + (error.isDamage ? "; any log may lack its newest entries" : ""))
+        }
+        guard !unsettled.isEmpty else { return }
+        for path in unsettled { StandardOutput.write("\(path) lacks bytes that the journal holds") }
+        throw CommandError.torn(
+            "\(unsettled.count) logs are not up to the journal; start the node, or run \(ProgramName.server) storage "
+                + "repair --journal --data \(directory.shellWord), and verify again")
     }
 
     private func show(_ files: [FileReport], _ logs: [SegmentedLog.Verification]) {

@@ -1,0 +1,103 @@
+// The two threads of the key-value store's background work. One flushes memtables and one compacts, so that a flush
+// never waits for a compaction.
+import Base
+import Cluster
+import ReplicatedStore
+import Storage
+import Synchronization
+
+final class StoreMaintenance: Sendable {
+    /// The intervals between looks at the store, in nanoseconds: while entries are being applied, and while idle.
+    static let interval: UInt64 = 10_000_000
+    static let idleInterval: UInt64 = 50_000_000
+    /// Nanoseconds after which a thread tries again what the disk had no space for.
+    static let fullDiskInterval: UInt64 = 200_000_000
+    /// Clients' threads run first, but each of these still gets a quarter of a processor that one of them wants.
+    static let niceness: Int32 = 5
+
+    private let inbox: HostInbox
+    private let isStopping: Atomic<Bool> = Atomic(false)
+    private let flushes: MaintenanceWatch = MaintenanceWatch()
+    private let compactions: MaintenanceWatch = MaintenanceWatch()
+    /// In an idle store, only the compacting thread polls. It wakes the other when something happens.
+    private let flushWakeup: Wakeup = Wakeup()
+
+    init(inbox: HostInbox) { self.inbox = inbox }
+
+    /// Since when a thread has finished nothing although writers wait; nil if none waits.
+    var stuckSince: UInt64? { [flushes.stuckSince(), compactions.stuckSince()].compactMap(\.self).min() }
+
+    /// Starts the threads. They end after ``stop()``, or when the store fails.
+    func start(_ store: any KeyValueStore) -> [WorkerThread] {
+        for watch in [flushes, compactions] { watch.begin { store.needsBackpressure } }
+        let flusher = WorkerThread(name: "strata-flush", niceness: Self.niceness) { [self] in
+            run(store, flushes, flushWakeup, idleInterval: Wakeup.nanosecondsMax) { () throws(StorageError) in
+                try store.performFlush()
+            }
+        }
+        let compactor = WorkerThread(name: "strata-compact", niceness: Self.niceness) { [self] in
+            let pause = Wakeup()
+            var applied = store.applied.index
+            run(store, compactions, pause, idleInterval: Self.idleInterval) { () throws(StorageError) in
+                let index = store.applied.index
+                if exchange(&applied, with: index) != index { flushWakeup.wake() }
+                return try compactAndRest(store, pause)
+            }
+        }
+        return [flusher, compactor]
+    }
+
+    func stop() {
+        isStopping.store(true, ordering: .sequentiallyConsistent)
+        flushWakeup.wake()
+    }
+
+    /// - Parameter step: returns false if there was nothing to do.
+    private func run(
+        _ store: any KeyValueStore, _ watch: MaintenanceWatch, _ pause: Wakeup, idleInterval: UInt64,
+        _ step: () throws(StorageError) -> Bool
+    ) {
+        var applied = store.applied.index
+        while !isStopping.load(ordering: .relaxed) {
+            do throws(StorageError) {
+                while !isStopping.load(ordering: .relaxed), try step() { watch.progress() }
+                watch.progress()
+            } catch {
+                guard error.isOnlyLackOfSpace else { return fail(error) }
+                // Entries wait in memory. The node must stay able to lead, because only deletions can help.
+                watch.progress()
+                MonotonicClock.sleep(until: MonotonicClock.now() + Self.fullDiskInterval)
+                continue
+            }
+            let index = store.applied.index
+            pause.sleep(nanoseconds: exchange(&applied, with: index) == index ? idleInterval : Self.interval)
+        }
+    }
+
+    /// Runs one step of compaction, and then leaves the machine to the log. False if there was nothing to do.
+    private func compactAndRest(_ store: any KeyValueStore, _ pause: Wakeup) throws(StorageError) -> Bool {
+        let (begun, applied) = (MonotonicClock.now(), store.applied.index)
+        guard try store.performCompaction() else { return false }
+        compactions.progress()
+        // The step may have sealed a memtable.
+        flushWakeup.wake()
+        var rest = MaintenanceRest(afterStepFrom: begun, to: MonotonicClock.now(), applied: applied)
+        while let nanoseconds = rest.next(
+            now: MonotonicClock.now(), slack: store.maintenanceSlack, applied: store.applied.index)
+        {
+            pause.sleep(nanoseconds: nanoseconds)
+        }
+        return true
+    }
+
+    private func fail(_ error: StorageError) {
+        stop()
+        // Nobody waits for a store that is out of service.
+        for watch in [flushes, compactions] { watch.begin { false } }
+        let (reason, isNodes) = ("the store's background work failed: \(error)", error.scope == .node)
+        inbox.post(
+            .run { host in
+                if isNodes { host.stop(because: reason) } else { host.setUnavailable(.keyValue, because: reason) }
+            }, lane: .control)
+    }
+}
