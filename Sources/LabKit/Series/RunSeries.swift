@@ -15,6 +15,8 @@ public struct RunSeries: Codable, Hashable, Sendable {
     public var processes: [ProcessSeries] = []
     /// The periods in which a fault was active.
     public var faults: [FaultBand] = []
+    /// The latency of the servers' disk; nil if they ran elsewhere, and in runs of older versions.
+    package var disk: [DiskPoint]?
 
     /// Creates an empty series.
     public init(started: WallTime) {

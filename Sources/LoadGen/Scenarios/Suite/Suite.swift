@@ -33,6 +33,8 @@ package final class Suite {
     private(set) var footprint: Footprint?
     /// What the run must remove from a system that is not Strata.
     var foreignData: ForeignData?
+    /// Runs from the preparation of a workload with `--page-cache cold` until its end.
+    var eviction: PageEviction?
     /// Counts elections until faults begin.
     private var elections: ElectionWatch?
     private let startedAt: UInt64
@@ -80,6 +82,7 @@ package final class Suite {
 
     /// Runs everything. Never throws: failures end up in the report.
     package func run() -> RunReport {
+        let disk = target.cluster.flatMap { DiskWatch(folder: $0.folder) }
         do throws(LoadGenError) {
             try measure()
         } catch .interrupted {
@@ -89,11 +92,15 @@ package final class Suite {
             report.failure = error.description
         }
         closeWatch()
+        eviction?.stop()
+        let probed = disk?.stop()
+        if let probed { report.checks.append(probed.check) }
         report.checks += noise.checks(knowsServers: target.cluster != nil || !plan.serverProcesses.isEmpty)
         // Save now, because stopping the servers takes a while.
         partial?.save(report, seconds: MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()))
         removeFootprint()
-        let series = course(progress.stop())
+        var series = course(progress.stop())
+        series.disk = probed?.points
         report.series = series
         if plan.expectsSteadyLoad,
             let check = series.steadyRate(of: report.scenarios, after: plan.warmupSeconds)

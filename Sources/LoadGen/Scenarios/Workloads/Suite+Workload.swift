@@ -90,12 +90,28 @@ extension Suite {
         var keys = try leaderPlan(plan.writeSeconds, by: workload.wireProtocol)
         keys.route.connections = workload.connections
         let clients = try writeKeys(workload, keys, seconds: seconds)
+        if workload.pageCache == .cold {
+            try awaitQuietStores()
+            eviction = PageEviction(tablesBelow: target.cluster?.nodes.map(\.dataFolder) ?? [])
+        }
         keys.giveUpSeconds = workload.giveUpSeconds
         return .keys(keys, clients, title: title(of: workload, keys))
     }
 
+    /// Waits until the compactions that the preparation has caused no longer change the stores, or for a minute.
+    private func awaitQuietStores() throws(LoadGenError) {
+        var before: [Double] = []
+        for _ in 0..<60 {
+            let debts = target.scrape().compactMap { metricValue("strata_store_compaction_debt_bytes", in: $0) }
+            if exchange(&before, with: debts) == debts { return }
+            try Interruption.check()
+            MonotonicClock.sleep(seconds: 1)
+        }
+    }
+
     /// Adds the checks of what the clients read, and keeps what they wrote for the verification.
     func finish(_ load: PreparedLoad, of workload: WorkloadPlan) {
+        eviction.take()?.stop()
         switch load {
         case .topics(let load):
             // Only acks=quorum promises that records survive a restart of all nodes.
@@ -160,6 +176,9 @@ extension Suite {
         if let error = try load.run(live: filling).firstError { progress.say("the first error: \(error)") }
         finish(.topics(load), of: workload)
         try meetOthers()
+        if workload.pageCache == .cold {
+            for node in target.cluster?.nodes ?? [] { PageEviction.evict(below: node.dataFolder, syncing: true) }
+        }
         let isBacklog = workload.workload == .backlog
         let reads = ReadScenarioPlan(
             ingest: load.plan, form: isBacklog ? .batches : .records,
@@ -181,6 +200,7 @@ extension Suite {
         return "\(workload.mix.text) over \(target.route.language.name)\(shared) to \(target.target); "
             + "\(NumberText.grouped(UInt64(workload.keys))) keys, \(workload.distribution.text)\(parts); "
             + "values of \(codec.sizes.sizeText), those read are checked" + scans + expiry
+            + (workload.pageCache == .cold ? "; not in the page cache" : "")
     }
 
     /// New keys that each thread may write.

@@ -55,6 +55,13 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(help: "For scans: each asks for 1 to this many keys (default: 100).", transform: TypedOption.count)
     var scanLength: Int?
 
+    @Option(
+        help: """
+            For reads of keys, and backlog: cold keeps the data out of the page cache, and gives the servers the \
+            smallest --store-memory (default: warm).
+            """, transform: TypedValue.word)
+    var pageCache: String?
+
     @Option(help: "For topics: how many, each with --partitions (default: 1).", transform: TypedOption.count)
     var topics: Int?
 
@@ -138,12 +145,31 @@ package struct WorkloadOptions: ParsableArguments {
         let longest = plan.thresholds.compactMap(\.objective.responseSecondsMax).max() ?? 0
         plan.giveUpSeconds = max(plan.giveUpSeconds, longest + 1)
         try describeGenerators(&plan, options)
+        try describePageCache(&plan, &suite, options)
         if plan.wireProtocol == .etcd, options.endpoints == nil,
             !suite.serverArguments.contains(where: { $0.hasPrefix("--history") })
         {
             suite.serverArguments += ["--history", "on"]
         }
         suite.workload = plan
+    }
+
+    private func describePageCache(_ plan: inout WorkloadPlan, _ suite: inout SuitePlan, _ options: LabOptions)
+        throws(LoadGenError)
+    {
+        guard let pageCache else { return }
+        guard let parsed = WorkloadPlan.PageCache(rawValue: pageCache) else {
+            throw .usage("\(TypedValue.quoted(pageCache)) is not a --page-cache; use warm or cold")
+        }
+        plan.pageCache = parsed
+        guard parsed == .cold else { return }
+        guard plan.prepares else { throw .usage("--page-cache cold needs a workload that reads what it has stored") }
+        guard options.endpoints == nil, plan.generators == 1 else {
+            throw .usage("--page-cache cold needs the servers' files: leave --endpoints and --workers out")
+        }
+        if workload.mix != nil, !suite.serverArguments.contains(where: { $0.hasPrefix("--store-memory") }) {
+            suite.serverArguments += ["--store-memory", "16MiB"]
+        }
     }
 
     private func describeKeys(_ plan: inout WorkloadPlan, _ suite: SuitePlan, _ options: LabOptions)

@@ -12,6 +12,11 @@ package struct WorkloadPlan: Hashable, Sendable {
         var objective: Objective
     }
 
+    /// Whether what is read may be in the kernel's page cache.
+    enum PageCache: String, CaseIterable, Sendable {
+        case warm, cold
+    }
+
     package var workload: Workload
     /// Nil for the target's usual one.
     package var wireProtocol: WireProtocol?
@@ -24,6 +29,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// Where this generator meets the others.
     package var meeting: GeneratorMeetingPoint?
     package var isDryRun: Bool = false
+    var pageCache: PageCache = .warm
 
     package var mix = KeyValueMix()
     var distribution = KeyDistribution.uniform
@@ -87,6 +93,7 @@ package struct WorkloadPlan: Hashable, Sendable {
         }
         let limits = thresholds.map { "\"\($0.kind.map { "\($0):" } ?? "")\($0.objective)\"" }
         values += [
+            ("page-cache", pageCache == .cold ? pageCache.rawValue : nil),
             ("rate", rate.map { $0 == $0.rounded() ? "\(Int($0))" : "\($0)" }), ("duration", "\(suite.writeSeconds)s"),
             ("warmup", workload == .skiplist ? nil : "\(suite.warmupSeconds)s"),
             ("threshold", limits.isEmpty ? nil : "[\(limits.joined(separator: ", "))]"),
