@@ -75,7 +75,7 @@ private func overwrite(_ store: LSMStore, keys: some Sequence<Int>, with byte: U
 }
 
 @Suite(.shared) struct PressureTests {
-    @Test func level0GathersOnlyWhileWritesArrive() throws {
+    @Test func level0IsDeferredOnlyWhileWritesArrive() throws {
         let store = try LSMStoreTests.open(SimulatedFileSystem(seed: 1), LSMStoreTests.options { $0.level0Trigger = 2 })
         func writeAndCompact() throws -> Bool {
             try overwrite(store, keys: 0..<20, with: 1)

@@ -112,7 +112,7 @@ public protocol KeyValueStore: AnyObject, Sendable {
     /// One thread calls this and the other ``performCompaction()``, so that a flush never waits for a compaction.
     func performFlush() throws(StorageError) -> Bool
 
-    /// The rest of ``performMaintenance()``. Keep calling it: while writes arrive, it may let work gather first.
+    /// The rest of ``performMaintenance()``. Keep calling it: while writes arrive, it may put work off.
     func performCompaction() throws(StorageError) -> Bool
 
     /// How much time maintenance has: from 0 if writers depend on it now, to 1 if it is far from throttling them.

@@ -10,7 +10,7 @@ extension LSMStore {
     /// Keep calling it while the store is idle: every 128th call without work looks for deletes in the memtable.
     public func performMaintenance() throws(StorageError) -> Bool {
         if try performFlush() { return true }
-        return try compactionStep(gathersLevel0: false)
+        return try compactionStep(defersLevel0: false)
     }
 
     /// Runs one compaction step beside the flushes of another thread; returns false if there is nothing to do now.
@@ -19,10 +19,10 @@ extension LSMStore {
     /// level below is then rewritten half as often.
     public func performCompaction() throws(StorageError) -> Bool {
         superVersions.reclaim()
-        return try compactionStep(gathersLevel0: true)
+        return try compactionStep(defersLevel0: true)
     }
 
-    private func compactionStep(gathersLevel0: Bool) throws(StorageError) -> Bool {
+    private func compactionStep(defersLevel0: Bool) throws(StorageError) -> Bool {
         try compaction.withLock { (compaction) throws(StorageError) in
             let sequence = lastSequence
             let isWritten = exchange(&compaction.seenSequence, with: sequence) != sequence
@@ -44,25 +44,25 @@ extension LSMStore {
                 compaction.pause -= 1
                 return false
             }
-            return try beginNextWork(gathersLevel0: gathersLevel0 && isWritten, &compaction)
+            return try beginNextWork(defersLevel0: defersLevel0 && isWritten, &compaction)
         }
     }
 
     /// While writes arrive, level 0 may grow to this multiple of its usual size.
-    private static let gatherFactor: Double = 2
+    private static let deferralFactor: Double = 2
 
-    private func dueCompaction(_ version: Version, gathersLevel0: Bool) -> CompactionPlan? {
+    private func dueCompaction(_ version: Version, defersLevel0: Bool) -> CompactionPlan? {
         let plan = CompactionPlan.next(version, options: options)
-        guard gathersLevel0, let plan, plan.level == 0, !plan.isMove(in: version, options: options),
-            hasRoom(toRewrite: plan.inputBytes * UInt64(Self.gatherFactor), in: directory, fileSystem)
+        guard defersLevel0, let plan, plan.level == 0, !plan.isMove(in: version, options: options),
+            hasRoom(toRewrite: plan.inputBytes * UInt64(Self.deferralFactor), in: directory, fileSystem)
         else { return plan }
-        return CompactionPlan.next(version, options: options, level0Factor: Self.gatherFactor)
+        return CompactionPlan.next(version, options: options, level0Factor: Self.deferralFactor)
     }
 
     /// Begins a compaction, or frees disk space, or seals a memtable for its deletes. Returns false if none is due.
-    private func beginNextWork(gathersLevel0: Bool, _ compaction: inout Compaction) throws(StorageError) -> Bool {
+    private func beginNextWork(defersLevel0: Bool, _ compaction: inout Compaction) throws(StorageError) -> Bool {
         let version = currentSuperVersion().version
-        let due = dueCompaction(version, gathersLevel0: gathersLevel0)
+        let due = dueCompaction(version, defersLevel0: defersLevel0)
         let plan = due ?? planForDeletes(version, &compaction)
         let fits = plan.map {
             $0.isMove(in: version, options: options) || hasRoom(toRewrite: $0.inputBytes, in: directory, fileSystem)
