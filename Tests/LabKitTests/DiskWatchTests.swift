@@ -33,7 +33,7 @@ import Testing
             MonotonicClock.sleep(seconds: seconds)
             found = watch.stop()
         }
-        #expect(found?.points.first?.slowestSeconds ?? 0 > 0 && found?.check.name == "steady_disk")
+        #expect(found?.points.first?.slowestSeconds ?? 0 > 0 && found?.check.check == "steady_disk")
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder).isEmpty)
     }
 }
