@@ -165,7 +165,7 @@ let package = Package(
 
         module("Base", in: "", ["CEngine"]),
         disk("FileIO"),
-        disk("PosixIO", ["FileIO"]),
+        disk("PosixIO", ["Base", "FileIO"]),
         disk("UringIO", ["FileIO", "PosixIO", "CLiburing"]),
         disk("IOBackend", ["FileIO", "PosixIO", "UringIO"]),
         disk("SimulatedIO", ["Base", "FileIO", "FaultyIO"]),

@@ -25,17 +25,26 @@ public struct IOBackend: Sendable {
 
     /// Picks and makes the backend. Asks the kernel unless `kind` is `posix`.
     public init(_ kind: IOBackendKind, _ options: UringOptions = UringOptions()) {
+        self.init(kind, options, PosixFileSystem())
+    }
+
+    /// The backend of a server. It has a thread that frees large deleted files in steps, so that no sync waits for that.
+    package static func ofServer(_ kind: IOBackendKind) -> IOBackend {
+        IOBackend(kind, UringOptions(), PosixFileSystem(removal: GradualRemoval()))
+    }
+
+    private init(_ kind: IOBackendKind, _ options: UringOptions, _ posix: PosixFileSystem) {
         guard kind != .posix else {
-            self.init(PosixFileSystem(), .posix, "posix, as asked for")
+            self.init(posix, .posix, "posix, as asked for")
             return
         }
         switch UringProbe.run() {
         case .available(let flags, _):
             let granted = flags.isEmpty ? "no setup flags" : flags.joined(separator: " ")
             let why = kind == .auto ? "the kernel grants it and batches gain from it" : "as asked for"
-            self.init(UringFileSystem(options), .uring, "uring, \(why); rings with \(granted)")
+            self.init(UringFileSystem(options, over: posix), .uring, "uring, \(why); rings with \(granted)")
         case .unavailable(let reason):
-            self.init(PosixFileSystem(), .posix, "posix instead of \(kind.rawValue): \(reason)")
+            self.init(posix, .posix, "posix instead of \(kind.rawValue): \(reason)")
         }
     }
 

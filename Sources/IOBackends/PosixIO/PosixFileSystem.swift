@@ -15,11 +15,15 @@ private let directFlag: Int32 = 0o40000
 /// Only the process's account can read the files and folders that it creates. Existing ones keep their modes.
 public final class PosixFileSystem: FileSystem {
     private let kernel = PosixKernel()
+    private let removal: GradualRemoval?
     /// The first 64 bits of Linux's boot id; 0 if the id can't be read.
     public let powerCycle = PosixFileSystem.bootNumber()
 
     /// Creates the backend.
-    public init() {}
+    public convenience init() { self.init(removal: nil) }
+
+    /// - Parameter removal: frees large deleted files in steps; with nil they are freed at once.
+    package init(removal: GradualRemoval?) { self.removal = removal }
 
     private static func bootNumber() -> UInt64 {
         let descriptor = Glibc.open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
@@ -134,7 +138,8 @@ public final class PosixFileSystem: FileSystem {
 
     /// Removes a file name with unlink(2).
     public func remove(_ path: String) throws(FileIOError) {
-        guard unlink(path) == 0 else { throw FileIOError(operation: .remove, path: path, errno: errno) }
+        let outcome = removal?.unlink(path, in: directory(of: path)) ?? unlink(path)
+        guard outcome == 0 else { throw FileIOError(operation: .remove, path: path, errno: errno) }
     }
 
     /// Removes depth first; symbolic links are removed, never followed.

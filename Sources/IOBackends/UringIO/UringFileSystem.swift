@@ -3,7 +3,7 @@
 // calls for everything.
 public import FileIO
 import Glibc
-import PosixIO
+package import PosixIO
 import Synchronization
 
 /// How operations are divided between the ring and system calls.
@@ -23,12 +23,16 @@ public struct UringOptions: Sendable, Hashable {
 
 /// The machine's file system with batched I/O. One instance serves all threads.
 public final class UringFileSystem: FileSystem {
-    private let posix = PosixFileSystem()
+    private let posix: PosixFileSystem
     private let options: UringOptions
     let counters = UringCounters()
 
     /// Creates the backend. Rings are created on first use; ``UringProbe`` tells whether the kernel allows them.
-    public init(_ options: UringOptions = UringOptions()) {
+    public convenience init(_ options: UringOptions = UringOptions()) { self.init(options, over: PosixFileSystem()) }
+
+    /// - Parameter posix: does all that does not go through a ring.
+    package init(_ options: UringOptions, over posix: PosixFileSystem) {
+        self.posix = posix
         precondition(
             options.inFlightMax > 0 && options.inFlightMax <= UringRing.entries && options.perEnterMax > 0,
             "a ring takes 1 to \(UringRing.entries) requests at a time")

@@ -38,7 +38,7 @@ struct ServeCommand: AsyncParsableCommand {
         if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
         FreedMemory.returnInBackground()
         let descriptors = DescriptorLimit.raise()
-        let backend = IOBackend(configuration.runtimeOptions.io)
+        let backend = IOBackend.ofServer(configuration.runtimeOptions.io)
         let seed = UInt64.random(in: 0...UInt64.max)
         var fileSystem = backend.fileSystem
         for fault in configuration.faults {
