@@ -171,7 +171,7 @@ import Testing
     }
 
     @Test func messagesWaitForEverythingThatWasGivenBefore() throws {
-        var log = try pipeline()
+        let log = try pipeline()
         expectTrue(log.hold([Self.vote]).count == 1, "nothing is under way")
         log.append(frames(1...2))
         expectTrue(log.hold([Self.vote]).isEmpty)
@@ -187,7 +187,7 @@ import Testing
     }
 
     @Test func aTruncationIsARequestOfItsOwnAndMovesTheOffset() throws {
-        var log = try pipeline()
+        let log = try pipeline()
         log.append(frames(1...4))
         expectTrue(log.nextOffset == 40)
         log.truncate(from: 3, offset: 20)

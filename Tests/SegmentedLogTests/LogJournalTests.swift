@@ -41,7 +41,7 @@ import Testing
             try LogJournal.settle(directory: "data", fileSystem: disk)
             later = Later()
             var options = LogJournal.Options()
-            (options.fileBytes, options.pause) = (64 * 1024, pause)
+            (options.fileBytes, options.pause) = (64 * 1024, { _ in pause() })
             journal = LogJournal(
                 directory: "data", id: random.next(), fileSystem: disk, options: options, isAllowed: { isAllowed },
                 background: { [later] work in later.work.withLock { $0.append(work) } })

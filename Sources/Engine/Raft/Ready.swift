@@ -39,11 +39,13 @@ public struct Ready: Sendable {
     public init() {}
 
     /// Whether this output contains anything to write to storage.
+    @inlinable
     public var needsStorage: Bool {
         snapshot != nil || !entries.isEmpty || truncateFrom != nil || hardState != nil
     }
 
     /// Whether the host has nothing to carry out.
+    @inlinable
     package var isEmpty: Bool {
         messages.isEmpty && !needsStorage && afterDurable.isEmpty && commit == nil && reads.isEmpty
             && droppedReads.isEmpty && configuration == nil && softState == nil && snapshotsNeeded.isEmpty
@@ -51,18 +53,18 @@ public struct Ready: Sendable {
 
     /// Clears all fields and keeps the arrays' capacity.
     public mutating func removeAll() {
-        messages.removeAll(keepingCapacity: true)
+        if !messages.isEmpty { messages.removeAll(keepingCapacity: true) }
         snapshot = nil
-        entries.removeAll(keepingCapacity: true)
+        if !entries.isEmpty { entries.removeAll(keepingCapacity: true) }
         truncateFrom = nil
         hardState = nil
-        afterDurable.removeAll(keepingCapacity: true)
+        if !afterDurable.isEmpty { afterDurable.removeAll(keepingCapacity: true) }
         commit = nil
-        reads.removeAll(keepingCapacity: true)
-        droppedReads.removeAll(keepingCapacity: true)
+        if !reads.isEmpty { reads.removeAll(keepingCapacity: true) }
+        if !droppedReads.isEmpty { droppedReads.removeAll(keepingCapacity: true) }
         configuration = nil
         softState = nil
-        snapshotsNeeded.removeAll(keepingCapacity: true)
+        if !snapshotsNeeded.isEmpty { snapshotsNeeded.removeAll(keepingCapacity: true) }
     }
 }
 

@@ -39,10 +39,10 @@ extension SegmentedLog {
     /// Appends to distinct logs and waits for all of them. One log's failure does not affect the others.
     /// - Complexity: one submission for up to 64 logs, on a backend that takes batches.
     public static func append(together appends: inout [LogAppend]) {
-        for place in appends.indices { appends[place].failure = nil }
+        for place in appends.indices where appends[place].failure != nil { appends[place].failure = nil }
         defer { for place in appends.indices { appends[place].isWritten = false } }
         if let journal = appends.first?.log.journal, journal.isReady { append(&appends, through: journal) }
-        guard appends.contains(where: \.isPending) else { return }
+        guard appends.indices.contains(where: { appends[$0].isPending }) else { return }
         for start in stride(from: 0, to: appends.count, by: togetherMax) {
             var operations: [FileOperation] = []
             stage(&appends, start..<min(start + togetherMax, appends.count), &operations)
@@ -98,10 +98,10 @@ extension SegmentedLog {
             }
             try write(append, batch)
             try finish(&writer, append, batch)
-            writer.isJournaled = true
             return LogJournal.Append(
                 log: self, file: start.file, stem: state.withLock { $0.segments[$0.segments.count - 1].stem },
-                position: start.position, marker: append.marker, frames: batch.bytes)
+                position: start.position, marker: append.marker, frames: batch.bytes,
+                isFirst: !exchange(&writer.isJournaled, with: true))
         }
     }
 

@@ -158,6 +158,19 @@ public final class SegmentedLog: Sendable {
         }
     }
 
+    /// The writer's state behind its lock. It is an object of its own, so that the journal can keep it without the log.
+    final class Writer: Sendable {
+        private let state: Mutex<WriterState>
+        /// When the journal last listed this log; see ``LogJournal``.
+        let listedIn: Atomic<UInt64> = Atomic(0)
+
+        init(_ state: WriterState) { self.state = Mutex(state) }
+
+        func withLock<Result: Sendable>(_ body: (inout WriterState) -> Result) -> Result {
+            state.withLock { body(&$0) }
+        }
+    }
+
     let directory: String
     /// The log's folder.
     public var path: String { directory }
@@ -169,7 +182,7 @@ public final class SegmentedLog: Sendable {
     public let recovery: Recovery
     let state: Mutex<State>
     /// Held during each change except a trim, so that a second writer waits instead of tearing the log.
-    let writer: Mutex<WriterState>
+    let writer: Writer
     /// Held while segments are removed. Lock order: `writer` first. Holds the segment that a failed trim has dropped
     /// from the state but may have left on disk.
     let removal = Mutex<Segment?>(nil)
@@ -182,7 +195,7 @@ public final class SegmentedLog: Sendable {
         self.options = options
         recovery = recovered.report
         state = Mutex(recovered.state)
-        writer = Mutex(recovered.writer)
+        writer = Writer(recovered.writer)
     }
 
     /// Index of the oldest entry; one above ``lastIndex`` when there is none.
@@ -208,7 +221,7 @@ public final class SegmentedLog: Sendable {
         }
     }
     /// Index of the entry before the newest segment: everything up to it is durable.
-    public var sealedIndex: UInt64 { state.withLock { $0.active.head.lastIndex } }
+    public var sealedIndex: UInt64 { state.withLock { $0.segments[$0.segments.count - 1].index.head.lastIndex } }
 
     /// Returns the floor that remains valid after the entries from `index` on are dropped.
     public func durableEnd(truncatingFrom index: UInt64) -> LogFloor {
@@ -244,17 +257,15 @@ public final class SegmentedLog: Sendable {
     func mutate<Result: Sendable>(
         _ body: (inout WriterState) throws(SegmentedLogError) -> Result
     ) throws(SegmentedLogError) -> Result {
-        var outcome: Swift.Result<Result, SegmentedLogError>?
-        writer.withLock { writer in
+        let outcome: Swift.Result<Result, SegmentedLogError> = writer.withLock { writer in
             do throws(SegmentedLogError) {
-                outcome = .success(try body(&writer))
+                return .success(try body(&writer))
             } catch {
                 let isHarmful = error.code == .disk && !error.isRepeatable || error.code == .corruption
                 if isHarmful { poison(error) }
-                outcome = .failure(error)
+                return .failure(error)
             }
         }
-        guard let outcome else { preconditionFailure("the body above always leaves an outcome") }
         return try outcome.get()
     }
 

@@ -21,8 +21,6 @@ package final class NodeRuntime: Sendable {
     /// Log writers. The first takes all groups' small appends once the journal exists. The groups' other requests are
     /// spread over the rest, so that a vote, a seal or a large append holds up no small one.
     static let storageThreads = 3
-    /// Nanoseconds for which the journal's background work leaves the disk alone after each write or sync.
-    static let journalPause: UInt64 = 500_000
     static let readThreads = 2
     /// The interval between checks for expired waiters, in nanoseconds.
     static let waitersInterval: UInt64 = 40_000_000
@@ -121,7 +119,7 @@ package final class NodeRuntime: Sendable {
                 options.scanning = scanning
                 options.journaling = journaling
                 options.journal = LogJournal.Options()
-                options.journal?.pause = { MonotonicClock.sleep(until: MonotonicClock.now() + Self.journalPause) }
+                options.journal?.pause = { MonotonicClock.sleep(until: MonotonicClock.now() + $0) }
                 options.watchMatching = WatchHub.Matching(on: watching) {
                     MonotonicClock.sleep(until: MonotonicClock.now() + Self.watchLinger)
                 }
@@ -261,8 +259,7 @@ private final class RuntimeEnvironment: HostEnvironment {
     func submit(_ request: StorageRequest) { submit(together: [request]) }
 
     func submit(together requests: [StorageRequest]) {
-        let first = writer(of: requests[0])
-        if requests.indices.allSatisfy({ writer(of: requests[$0]) == first }) { return storage[first].submit(requests) }
+        if requests.indices.allSatisfy({ requests[$0].isShared }) { return storage[0].submit(requests) }
         for number in storage.indices {
             let own = requests.filter { writer(of: $0) == number }
             if !own.isEmpty { storage[number].submit(own) }

@@ -78,8 +78,8 @@ final class StorageThread: @unchecked Sendable {
             inbox.diagnostics.report(
                 .slowSync, "a write of \(runs.count) logs with its sync took \(taken / 1_000_000) ms")
         }
-        let saved = max(0, receipts.count(where: \.isJournaled) - 1)
-        measured(taken, runs.reduce(0) { $0 + $1[0].syncs(with: Array($1.dropFirst())) } - saved)
+        let saved = max(0, receipts.indices.count { receipts[$0].isJournaled } - 1)
+        measured(taken, runs.reduce(0) { $0 + $1.syncs } - saved)
         if let transport = transport.withLock({ $0 }) {
             for (peer, batch) in StorageReceipt.drainAnswers(of: &receipts) {
                 transport.send(batch, lane: .control, to: peer)

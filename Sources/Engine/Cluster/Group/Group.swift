@@ -11,7 +11,7 @@ final class Group {
     let slot = GroupSchedule.Slot()
 
     var core: RaftCore
-    var log: LogPipeline
+    let log: LogPipeline
     var applier: Applier
     var members: GroupMembers
     var proposals = ProposalQueue()
@@ -82,11 +82,12 @@ final class Group {
         absorb(frames: frames)
     }
 
-    /// Advances the core's timers. Most ticks do nothing else, and the turn then passes a partition's group over.
-    func tick() {
-        core.step(.tick, log: log.view, into: &ready)
+    /// Feeds the core an input that mostly has no output, such as a tick. The turn then passes a partition over.
+    func stepRoutinely(_ input: Input) {
+        core.step(input, log: log.view, into: &ready)
         let isIdle =
-            id >= .firstPartition && ready.isEmpty && proposals.isEmpty && reads.isEmpty && waiters.isEmpty
+            id >= .firstPartition && slot.isAwake && ready.isEmpty && proposals.isEmpty && reads.isEmpty
+            && waiters.isEmpty
             && applier.applied >= applier.committed && !log.hasPendingRead
         if isIdle { return }
         context.schedule.touch(self)
@@ -110,7 +111,7 @@ final class Group {
         for message in ready.messages { send(message) }
         if let commit = ready.commit { applier.commit(through: commit) }
         for read in ready.reads { reads.confirm(read) }
-        let lost = ready.droppedReads.flatMap { reads.drop(context: $0) }
+        let lost = ready.droppedReads.isEmpty ? [] : ready.droppedReads.flatMap { reads.drop(context: $0) }
         if let softState = ready.softState { note(softState) }
         let needed = ready.snapshotsNeeded
         ready.removeAll()
@@ -244,7 +245,7 @@ extension Group {
 
     /// Whether a message without entries must not overtake those that carry some.
     private func mustStayBehindEntries(_ message: Message) -> Bool {
-        let isAhead = message.index > core.matchIndex(of: message.to) ?? 0
+        var isAhead: Bool { message.index > core.matchIndex(of: message.to) ?? 0 }
         switch message.kind {
         // A member obeys TimeoutNow only if it already has the log end that the message names.
         case .timeoutNow: return isAhead

@@ -46,7 +46,7 @@ extension ClusterHost {
         for group in turn where group.hasNewLeader { retryParked(of: group.id) }
         for group in turn {
             refuseForPeers(in: group)
-            if !forwarded.mustKeepOrder(group.id, leader: group.core.leader) {
+            if !group.proposals.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) {
                 route(group.proposeWaiting(), to: group)
             }
             group.confirmReads()
@@ -56,7 +56,10 @@ extension ClusterHost {
     /// Submits storage requests and sends messages.
     private func handOver(_ turn: [Group]) {
         var requests: [StorageRequest] = []
-        for group in turn { requests += group.log.drainRequests() }
+        for group in turn where group.log.hasRequests {
+            if requests.isEmpty { requests.reserveCapacity(turn.count) }
+            requests += group.log.drainRequests()
+        }
         if !requests.isEmpty { environment.submit(together: requests) }
         outbox.flush()
     }
@@ -202,7 +205,11 @@ extension ClusterHost {
         }
         if frames.byteCount <= group.grantedBytes || frames.isEmpty {
             context.diskBudget.spend(frames.byteCount)
-            group.step(.receive(message), frames: frames)
+            if message.kind == .heartbeatResponse {
+                group.stepRoutinely(.receive(message))
+            } else {
+                group.step(.receive(message), frames: frames)
+            }
         } else {
             receiveGrantedPart(of: message, frames, in: group)
         }
@@ -244,7 +251,7 @@ extension ClusterHost {
         watchDisks()
         schedule.dropSleeping()
         for group in schedule.awake {
-            group.tick()
+            group.stepRoutinely(.tick)
             if group.core.leader != nil { group.reads.retry() }
             group.resumeReading()
             group.expireRequests()

@@ -6,7 +6,7 @@ final class GroupSchedule {
     /// A group's scheduling flags. The group stores them; only the schedule writes them.
     final class Slot {
         fileprivate(set) var isDirty = false
-        fileprivate var isAwake = false
+        fileprivate(set) var isAwake = false
     }
 
     // Unchecked: every turn reads these lists several times, and nothing that changes one calls back into this type.

@@ -6,7 +6,8 @@ import Raft
 import SegmentedLog
 import Synchronization
 
-struct LogPipeline {
+/// A class, because each call on a struct in a group would copy all its arrays first.
+final class LogPipeline {
     let group: GroupID
     let file: SegmentedLog
     private let hardStateFile: HardStateFile
@@ -57,10 +58,7 @@ struct LogPipeline {
     var firstInMemory: LogIndex? { tail.firstIndex }
 
     /// An entry that is in memory.
-    func entry(at index: LogIndex) -> CommittedEntry? {
-        guard let header = tail.header(at: index), let payload = tail.payload(at: index) else { return nil }
-        return CommittedEntry(header: header, payload: payload)
-    }
+    func entry(at index: LogIndex) -> CommittedEntry? { tail.entry(at: index) }
 
     /// The offset at which an entry's records begin, when the entry is in memory or comes next.
     func offset(at index: LogIndex) -> UInt64 { tail.header(at: index)?.baseOffset ?? nextOffset }
@@ -74,7 +72,7 @@ struct LogPipeline {
     var hasPendingRead: Bool { pendingRead.from != nil }
 
     /// A read of old entries that some follower needs, when one is due.
-    mutating func nextRead(through last: LogIndex) -> LogFetch? {
+    func nextRead(through last: LogIndex) -> LogFetch? {
         guard let from = pendingRead.from, !isReadingForFollowers, readingPausedUntil == nil else { return nil }
         pendingRead.clear()
         isReadingForFollowers = true
@@ -84,22 +82,23 @@ struct LogPipeline {
     }
 
     /// Ends a read for followers. Caches the frames if the log still holds them (`isCurrent`).
-    mutating func finishRead(_ frames: FrameBatch, isCurrent: Bool) {
+    func finishRead(_ frames: FrameBatch, isCurrent: Bool) {
         isReadingForFollowers = false
         if isCurrent { catchUp.insert(frames) }
     }
 
-    mutating func pauseReading(now: UInt64) { readingPausedUntil = now + Self.readRetryInterval }
+    func pauseReading(now: UInt64) { readingPausedUntil = now + Self.readRetryInterval }
 
     /// Whether a pause after a failed read has just ended.
-    mutating func resumesReading(now: UInt64) -> Bool {
+    func resumesReading(now: UInt64) -> Bool {
         guard let end = readingPausedUntil, now >= end else { return false }
         readingPausedUntil = nil
         return true
     }
 
     /// Evicts written and applied entries while more than `keptBytes` are in memory.
-    mutating func evict(applied: LogIndex, keeping keptBytes: Int) {
+    func evict(applied: LogIndex, keeping keptBytes: Int) {
+        guard tail.byteCount > keptBytes else { return }
         // Entries that are only in the page cache can be read back too.
         let written = durability == .power ? file.durableIndex : file.lastIndex
         tail.evict(through: min(applied, written), keeping: keptBytes)
@@ -114,9 +113,7 @@ struct LogPipeline {
     func expectReceipts(isAwaited: Bool) {
         let isUrgent =
             isAwaited
-            || awaiting.contains {
-                !$0.messages.isEmpty || !$0.answers.isEmpty || $0.hardState != nil || $0.installed != nil
-            }
+            || awaiting.indices.contains { awaiting[$0].isAwaited }
         expectation.isUrgent.store(isUrgent, ordering: .relaxed)
     }
 
@@ -125,19 +122,19 @@ struct LogPipeline {
     /// Storage has requests that are not done.
     var isWriting: Bool { !awaiting.isEmpty }
 
-    private mutating func begin() {
+    private func begin() {
         guard request == nil else { return }
         request = StorageRequest(
             group: group, sequence: 0, log: file, hardStateFile: hardStateFile, durability: durability)
     }
 
-    mutating func store(_ hardState: HardState) {
+    func store(_ hardState: HardState) {
         begin()
         request?.hardState = hardState
         release.hardState = hardState
     }
 
-    mutating func append(_ batch: FrameBatch) {
+    func append(_ batch: FrameBatch) {
         guard let last = batch.headers.last else { return }
         begin()
         tail.append(batch)
@@ -148,7 +145,7 @@ struct LogPipeline {
 
     /// Drops the entries from `index` on, in memory now and on disk before anything that follows.
     /// - Parameter offset: the base offset of the entry that replaces entry `index`. Both logs match up to there.
-    mutating func truncate(from index: LogIndex, offset: UInt64) {
+    func truncate(from index: LogIndex, offset: UInt64) {
         finishRequest()
         begin()
         request?.truncateFrom = index
@@ -158,7 +155,7 @@ struct LogPipeline {
     }
 
     /// A received snapshot takes the place of the log: nothing of it stays in memory.
-    mutating func install(_ snapshot: SnapshotInstall, at point: SnapshotPoint, nextOffset: UInt64) {
+    func install(_ snapshot: SnapshotInstall, at point: SnapshotPoint, nextOffset: UInt64) {
         finishRequest()
         tail.truncate(from: 0)
         catchUp = CatchUpCache()
@@ -171,20 +168,20 @@ struct LogPipeline {
     }
 
     /// Writes a sync marker or records the durable position, after all earlier requests.
-    mutating func seal(_ seal: StorageRequest.Seal) {
+    func seal(_ seal: StorageRequest.Seal) {
         finishRequest()
         begin()
         request?.seal = seal
     }
 
     /// Answers a proposal with `base` once the current request is durable.
-    mutating func whenDurable(answer proposal: Proposal, with base: UInt64) {
+    func whenDurable(answer proposal: Proposal, with base: UInt64) {
         release.answers.append((proposal, base))
     }
 
     /// Delays messages that reveal durable state until all requests so far are durable.
     /// - Returns: the messages, if no request is pending and they may be sent at once.
-    mutating func hold(_ messages: [Message]) -> [Message] {
+    func hold(_ messages: [Message]) -> [Message] {
         if request != nil {
             release.messages.append(contentsOf: messages)
         } else if !awaiting.isEmpty {
@@ -195,7 +192,7 @@ struct LogPipeline {
         return []
     }
 
-    private mutating func finishRequest() {
+    private func finishRequest() {
         guard var request = request.take() else { return }
         sequence += 1
         request.sequence = sequence
@@ -212,16 +209,19 @@ struct LogPipeline {
         release = StorageRelease()
     }
 
+    /// Whether ``drainRequests()`` has something.
+    var hasRequests: Bool { request != nil || !finished.isEmpty }
+
     /// The requests for storage, in the order in which they must be carried out.
-    mutating func drainRequests() -> [StorageRequest] {
-        if request != nil { finishRequest() }
+    func drainRequests() -> [StorageRequest] {
+        finishRequest()
         defer { finished = [] }
         return finished
     }
 
     /// Drops the unsubmitted requests when the group closes.
     /// - Returns: the proposals that waited for a write. Their outcome is unknown.
-    mutating func giveUp() -> [Proposal] {
+    func giveUp() -> [Proposal] {
         let waiting = (awaiting.flatMap(\.answers) + release.answers).map(\.proposal)
         for place in awaiting.indices { awaiting[place].answers = [] }
         if let first = finished.first { awaiting.removeAll { $0.sequence >= first.sequence } }
@@ -232,7 +232,8 @@ struct LogPipeline {
     }
 
     /// Completes the requests up to `sequence` and returns their waiting actions, in order.
-    mutating func complete(through sequence: UInt64) -> [StorageRelease] {
+    func complete(through sequence: UInt64) -> [StorageRelease] {
+        if awaiting.last?.sequence ?? .max <= sequence { return exchange(&awaiting, with: []) }
         let count = awaiting.prefix { $0.sequence <= sequence }.count
         defer { awaiting.removeFirst(count) }
         return Array(awaiting[..<count])
@@ -248,4 +249,7 @@ struct StorageRelease {
     /// Proposals that wait for no quorum, with their answers.
     fileprivate(set) var answers: [(proposal: Proposal, base: UInt64)] = []
     fileprivate(set) var installed: SnapshotPoint?
+
+    /// Whether more than the entries' durability follows from it.
+    fileprivate var isAwaited: Bool { !messages.isEmpty || !answers.isEmpty || hardState != nil || installed != nil }
 }

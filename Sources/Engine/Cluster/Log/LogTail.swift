@@ -17,12 +17,14 @@ struct LogTail {
     }
 
     private var batches: [FrameBatch] = []
+    /// The last index of each batch, side by side, so that a search touches none of the batches' own memory.
+    private var ends: [LogIndex] = []
     /// First live element of `batches`; the dead ones in front are removed in bulk.
     private var head = 0
     private(set) var byteCount = 0
 
-    var firstIndex: LogIndex? { head < batches.count ? batches[head].firstIndex : nil }
-    var lastIndex: LogIndex? { head < batches.count ? batches[batches.count - 1].lastIndex : nil }
+    private(set) var firstIndex: LogIndex?
+    var lastIndex: LogIndex? { firstIndex == nil ? nil : ends.last }
 
     func contains(_ index: LogIndex) -> Bool {
         guard let first = firstIndex, let last = lastIndex else { return false }
@@ -35,6 +37,8 @@ struct LogTail {
             precondition(batch.firstIndex == last + 1, "log tail must stay contiguous")
         }
         batches.append(batch)
+        ends.append(batch.lastIndex)
+        if firstIndex == nil { firstIndex = batch.firstIndex }
         byteCount += batch.byteCount
     }
 
@@ -43,29 +47,35 @@ struct LogTail {
         while head < batches.count, let last = batches.last {
             if last.lastIndex < index { return }
             batches.removeLast()
+            ends.removeLast()
             byteCount -= last.byteCount
             if last.firstIndex < index {
                 let kept = last.slice(from: last.firstIndex, through: index - 1)
                 batches.append(kept)
+                ends.append(kept.lastIndex)
                 byteCount += kept.byteCount
                 return
             }
         }
         if head >= batches.count {
             batches.removeAll()
+            ends.removeAll()
+            firstIndex = nil
             head = 0
         }
     }
 
     /// Evicts batches that end at or below `index` while more than `keptBytes` are in memory. The newest batch stays.
     mutating func evict(through index: LogIndex, keeping keptBytes: Int) {
-        while head < batches.count - 1, byteCount > keptBytes, batches[head].lastIndex <= index {
+        while head < batches.count - 1, byteCount > keptBytes, ends[head] <= index {
             byteCount -= batches[head].byteCount
             batches[head] = FrameBatch()
+            firstIndex = ends[head] + 1
             head += 1
         }
         if head > 64, head * 2 > batches.count {
             batches.removeFirst(head)
+            ends.removeFirst(head)
             head = 0
         }
     }
@@ -77,11 +87,12 @@ struct LogTail {
         return batch.headers[Int(index - batch.firstIndex)]
     }
 
-    /// Payload of an entry that is in memory.
-    func payload(at index: LogIndex) -> ArraySlice<UInt8>? {
+    /// An entry that is in memory.
+    func entry(at index: LogIndex) -> CommittedEntry? {
         guard contains(index) else { return nil }
         let batch = batches[position(of: index)]
-        return batch.payload(Int(index - batch.firstIndex))
+        let place = Int(index - batch.firstIndex)
+        return CommittedEntry(header: batch.headers[place], payload: batch.payload(place))
     }
 
     /// Headers from `from` on, within `maxBytes` unless the first entry is larger; nil when `from` is not in memory.
@@ -126,9 +137,11 @@ struct LogTail {
     private func position(of index: LogIndex) -> Int {
         var low = head
         var high = batches.count - 1
+        // Most searches are for the newest batch.
+        if high > low, ends[high - 1] < index { return high }
         while low < high {
             let middle = (low + high) / 2
-            if batches[middle].lastIndex < index { low = middle + 1 } else { high = middle }
+            if ends[middle] < index { low = middle + 1 } else { high = middle }
         }
         return low
     }

@@ -46,7 +46,7 @@ public struct StorageRequest: Sendable {
     /// The bytes of its entries; nil if it holds anything else.
     var appendBytes: Int? {
         guard hardState == nil, install == nil, truncateFrom == nil, seal == nil else { return nil }
-        return frames.reduce(0) { $0 + $1.byteCount }
+        return frames.indices.reduce(0) { $0 + frames[$1].byteCount }
     }
 
     /// Carries the request out. Blocks; call it on a thread that may.
@@ -60,7 +60,7 @@ public struct StorageRequest: Sendable {
                 try log.append(all, durability: durability)
                 try recordNewSegment()
             }
-            return StorageReceipt(self, later)
+            return StorageReceipt(run: [self] + later)
         } catch {
             return StorageReceipt(group: group, sequence: last.sequence, failed: error)
         }
@@ -183,10 +183,11 @@ public struct StorageReceipt: Sendable {
     var isExpected: Bool { expectation?.isUrgent.load(ordering: .relaxed) ?? true }
 
     /// Requests of one group were carried out together.
-    init(_ first: StorageRequest, _ later: [StorageRequest]) {
-        self.init(group: first.group, sequence: later.last?.sequence ?? first.sequence, failure: nil)
-        answers = later.reduce(first.answers) { $0 + $1.answers }
-        expectation = first.expectation
+    init(run: [StorageRequest]) {
+        self.init(group: run[0].group, sequence: run[run.count - 1].sequence, failure: nil)
+        answers = run[0].answers
+        for place in 1..<run.count { answers += run[place].answers }
+        expectation = run[0].expectation
     }
 
     /// Removes the messages that waited for these writes and encodes them by peer.

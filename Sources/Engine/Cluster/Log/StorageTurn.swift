@@ -20,14 +20,23 @@ public struct StorageTurn {
         }
         var runs: [Run] = []
         // Where each group's newest run is; a thousand groups may vote at once.
-        var newest: [GroupID: Int] = [:]
-        for request in requests {
-            if let position = newest[request.group], runs[position][0].canAbsorb(request) {
-                runs[position].append(request)
+        var newest: [GroupID: Int] = Dictionary(minimumCapacity: requests.count)
+        runs.reserveCapacity(requests.count)
+        var hasVotes = false
+        // By place, here and below: a copy of a request counts half a dozen references.
+        for place in requests.indices {
+            let group = requests[place].group
+            if requests[place].hardState != nil { hasVotes = true }
+            if let position = newest[group], runs[position][0].canAbsorb(requests[place]) {
+                runs[position].append(requests[place])
             } else {
-                newest[request.group] = runs.count
-                runs.append([request])
+                newest[group] = runs.count
+                runs.append([requests[place]])
             }
+        }
+        if runs.count == newest.count, !hasVotes {
+            batches = [runs]
+            return
         }
         var batches: [[Run]] = []
         // A group's second run must see the first one done.
@@ -55,6 +64,10 @@ public struct StorageTurn {
             }
             let journal = batch[0][0].log.journal
             let isReady = journal?.isReady == true
+            if isReady, batch.allSatisfy(\.isSmallAppend) {
+                passes.append(batch)
+                continue
+            }
             var (quick, slow, installs): ([Run], [Run], [Run]) = ([], [], [])
             var unshared = 0
             for run in batch {
@@ -79,19 +92,22 @@ public struct StorageTurn {
     /// Performs one batch, appending all groups' entries together. Call it on a thread that may block.
     /// - Returns: the receipts in the order of the runs.
     public static func performTogether(_ batch: [Run]) -> [StorageReceipt] {
-        if batch.count > 1 {
+        if batch.count > 1, batch.contains(where: \.storesHardState) {
             // A thousand groups may vote at once.
             let states = batch.compactMap { $0[0].hardStateToStore(with: $0.dropFirst()) }
             if states.count > 1 { HardStateFile.store(together: states, on: batch[0][0].log) }
         }
         var appends: [LogAppend] = []
-        var receipts = batch.map {
-            StorageReceipt($0[0], Array($0.dropFirst()))
-        }
+        var receipts = batch.map(StorageReceipt.init(run:))
         var positions: [Int] = []
+        appends.reserveCapacity(batch.count)
+        positions.reserveCapacity(batch.count)
         for (position, run) in batch.enumerated() {
             do {
-                let frames = try run[0].prepare(with: Array(run.dropFirst()))
+                // One durable batch of entries, which most runs are, needs no step before its append.
+                let isPlain =
+                    run.count == 1 && run[0].frames.count == 1 && run[0].durability == .power && run.isSmallAppend
+                let frames = isPlain ? run[0].frames[0] : try run[0].prepare(with: Array(run.dropFirst()))
                 guard !frames.isEmpty else { continue }
                 appends.append(LogAppend(run[0].log, frames, durability: run[0].durability))
                 positions.append(position)
@@ -101,11 +117,11 @@ public struct StorageTurn {
             }
         }
         SegmentedLog.append(together: &appends)
-        for (append, position) in zip(appends, positions) {
+        for (place, position) in positions.enumerated() {
             do throws(SegmentedLogError) {
-                if let failure = append.failure { throw failure }
+                if let failure = appends[place].failure { throw failure }
                 try batch[position][0].recordNewSegment()
-                receipts[position].isJournaled = append.isJournaled
+                receipts[position].isJournaled = appends[place].isJournaled
             } catch {
                 receipts[position] = StorageReceipt(
                     group: receipts[position].group, sequence: receipts[position].sequence, failed: error)
@@ -119,6 +135,11 @@ extension StorageTurn.Run {
     /// Whether the run starts by installing a received snapshot.
     public var isInstall: Bool { self[0].install != nil }
 
+    /// See ``StorageRequest/syncs(with:)``.
+    package var syncs: Int {
+        count == 1 && isSmallAppend ? (self[0].durability == .power ? 1 : 0) : self[0].syncs(with: Array(dropFirst()))
+    }
+
     fileprivate var isSmallAppend: Bool {
         var bytes = 0
         for place in indices {
@@ -129,5 +150,5 @@ extension StorageTurn.Run {
     }
 
     /// Holds a term or a vote.
-    fileprivate var storesHardState: Bool { contains { $0.hardState != nil } }
+    fileprivate var storesHardState: Bool { indices.contains { self[$0].hardState != nil } }
 }

@@ -102,6 +102,8 @@ enum PeerCodec {
     static func encodeHead(
         of message: Message, group: GroupID, frameBytes: Int, into writer: inout ByteWriter
     ) {
+        // Room for a few messages, which spares the array its first six doublings.
+        if writer.bytes.isEmpty { writer.bytes.reserveCapacity(2048) }
         let start = writer.reserveLength()
         writer.write(Tag.raft.rawValue)
         writer.write(message.kind.rawValue)
@@ -221,6 +223,8 @@ enum PeerCodec {
     static func decode(_ bytes: [UInt8]) -> [PeerMessage]? {
         var reader = ByteReader(bytes[...])
         var messages: [PeerMessage] = []
+        // A message of Raft has 80 bytes or more.
+        messages.reserveCapacity(min(bytes.count / 80 + 1, 16))
         while !reader.isAtEnd {
             guard messages.count < PeerCodecLimits.messagesMax, let body = reader.readCounted(),
                 let message = decodeOne(body)

@@ -14,8 +14,8 @@ package final class LogJournal: Sendable {
         package var fileBytes: Int = 64 << 20
         /// The file is made once it would have saved this many syncs. A node with one busy log never has one.
         package var savingsBeforeCreation: Int = 64
-        /// Called between the writes and syncs of background work, to leave the disk to the log writers.
-        package var pause: @Sendable () -> Void = {}
+        /// Sleeps for some nanoseconds. Background work calls it between its steps, to leave the disk to the log writers.
+        package var pause: @Sendable (UInt64) -> Void = { _ in }
 
         package init() {}
     }
@@ -37,13 +37,17 @@ package final class LogJournal: Sendable {
         let position: UInt64
         let marker: [UInt8]
         let frames: [UInt8]
+        /// Whether the log has synced or changed its file since its last append through the journal.
+        let isFirst: Bool
     }
 
     /// A log that has records in the journal.
     private struct Entry: Sendable {
         /// Nil once the log has synced it.
         var file: (any File)?
-        weak var log: SegmentedLog?
+        /// Where the first of its records belongs.
+        let start: UInt64
+        let writer: SegmentedLog.Writer
     }
 
     private enum Phase: Sendable {
@@ -58,6 +62,8 @@ package final class LogJournal: Sendable {
         /// By folder: the logs with records since the last checkpoint began, and those of the checkpoint under way.
         var current: [String: Entry] = [:]
         var syncing: [String: Entry] = [:]
+        /// Grows whenever logs leave `current`. A log that was listed in this generation need not be looked up.
+        var generation: UInt64 = 1
         var isCheckpointPlanned: Bool = false
         /// The first failed write or sync; final. The file then stays for the next start.
         var failure: FileIOError?
@@ -68,6 +74,13 @@ package final class LogJournal: Sendable {
     package static let appendBytesMax: Int = 64 * 1024
     /// After a failed creation, the next try waits for this many times the usual savings.
     private static let retryFactor: Int = 1000
+    /// A checkpoint begins when this share of the ring is used, and aims to end before the second one is.
+    private static let checkpointShares: ClosedRange<Double> = 0.5...0.75
+    /// A checkpoint gives the disk this many bytes at a time, because a write of the journal waits behind them.
+    private static let stepBytes: Int = 256 * 1024
+    /// Nanoseconds between the steps of a checkpoint that has time, and between the writes that make the file.
+    private static let checkpointPause: UInt64 = 4_000_000
+    private static let creationPause: UInt64 = 500_000
 
     private let paths: JournalPaths
     private let id: UInt64
@@ -131,7 +144,8 @@ package final class LogJournal: Sendable {
         if space?.using(UInt64(options.fileBytes)).isTight != true {
             // Without a journal each log syncs itself, and reports a disk that fails.
             file = try? JournalFile(
-                creatingAt: paths, id: id, byteCount: options.fileBytes, fileSystem: fileSystem, pause: options.pause)
+                creatingAt: paths, id: id, byteCount: options.fileBytes, fileSystem: fileSystem
+            ) { options.pause(Self.creationPause) }
             if file == nil { try? paths.remove(fileSystem) }
         }
         let phase: Phase = file == nil ? .absent(savings: -Self.retryFactor * options.savingsBeforeCreation) : .open
@@ -166,19 +180,27 @@ package final class LogJournal: Sendable {
             let isWritten = try write { batch in
                 while end < appends.count, add(appends[end], to: &batch) { end += 1 }
             } noting: { state in
-                for append in appends[done..<end] {
-                    state.current[append.log.directory] = Entry(file: append.file, log: append.log)
-                }
+                for place in done..<end { Self.list(appends[place], in: &state) }
                 state.statistics.appends += UInt64(end - done)
             }
             guard isWritten else { break }
             done = end
         }
-        planCheckpoint { $0.ring.usedShare >= 0.5 }
+        planCheckpoint { $0.ring.usedShare >= Self.checkpointShares.lowerBound }
         return done
     }
 
-    private func add(_ append: Append, to batch: inout JournalBatch) -> Bool {
+    private static func list(_ append: borrowing Append, in state: inout State) {
+        let writer = append.log.writer
+        guard writer.listedIn.exchange(state.generation, ordering: .relaxed) != state.generation || append.isFirst
+        else {
+            return
+        }
+        guard state.current[append.log.directory]?.file !== append.file else { return }
+        state.current[append.log.directory] = Entry(file: append.file, start: append.position, writer: writer)
+    }
+
+    private func add(_ append: borrowing Append, to batch: inout JournalBatch) -> Bool {
         batch.add(
             .write, path: append.stem, rootBytes: paths.root.utf8.count, position: append.position, append.marker,
             append.frames)
@@ -241,11 +263,12 @@ package final class LogJournal: Sendable {
                 { count += 1 }
             } noting: { state in
                 for (folder, _) in named[..<count] { (state.current[folder], state.syncing[folder]) = (nil, nil) }
+                state.generation += 1
             }
             guard !isWritten || count < named.count else { return }
             try maintenance.withLock { (_) throws(FileIOError) in try checkpoint(isUrgent: true) }
         }
-        planCheckpoint { $0.ring.usedShare >= 0.5 || Self.isIdle($0) }
+        planCheckpoint { $0.ring.usedShare >= Self.checkpointShares.lowerBound || Self.isIdle($0) }
     }
 
     // MARK: checkpoints
@@ -274,12 +297,14 @@ package final class LogJournal: Sendable {
         try checkHealth()
         let (journal, ring, entries) = state.withLock { state in
             state.syncing = exchange(&state.current, with: [:])
+            state.generation += 1
             return (state.file, state.ring, state.syncing)
         }
         guard let journal, !ring.isEmpty else { return }
-        for (_, entry) in entries.sorted(by: { $0.key < $1.key }) where entry.file != nil {
+        let unsynced = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.file != nil }
+        for (number, entry) in unsynced.enumerated() {
+            if !isUrgent { writeBack(entry, progress: Double(number + 1) / Double(unsynced.count)) }
             try sync(entry)
-            if !isUrgent, state.withLock({ $0.ring.usedShare }) < 0.75 { options.pause() }
         }
         try checkHealth()
         try failingForGood { () throws(FileIOError) in try journal.storeCheckpoint(ring.head.sequence) }
@@ -290,11 +315,25 @@ package final class LogJournal: Sendable {
         }
     }
 
+    /// Brings a log's bytes to the disk in steps, and pauses as long as the ring fills more slowly than the checkpoint
+    /// goes on.
+    /// - Parameter progress: the share of the checkpoint that is done after this log.
+    private func writeBack(_ entry: Entry, progress: Double) {
+        guard let file = entry.file, let end = try? file.size() else { return }
+        let shares = Self.checkpointShares
+        let allowed = shares.lowerBound + progress * (shares.upperBound - shares.lowerBound)
+        for start in stride(from: entry.start, to: end, by: Self.stepBytes) {
+            guard state.withLock({ $0.ring.usedShare }) < allowed else { return }
+            file.startWriteback(at: start, count: Self.stepBytes)
+            options.pause(Self.checkpointPause)
+        }
+    }
+
     private func sync(_ entry: Entry) throws(FileIOError) {
         guard let file = entry.file else { return }
         try failingForGood { () throws(FileIOError) in try file.sync() }
         // A write of the log itself may have got this sync's error. It has reported that when it unlocks.
-        entry.log?.writer.withLock { _ in }
+        entry.writer.withLock { _ in }
     }
 
     private func checkHealth() throws(FileIOError) {

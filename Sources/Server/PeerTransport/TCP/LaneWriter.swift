@@ -67,13 +67,16 @@ final class ControlLane: Sendable {
 
     /// Writes a batch or queues it; does not wait.
     func push(_ batch: PeerBatch) {
+        // Nothing waits unless a write is under way, so the first batch need not pass through the queue.
+        let isSmall = batch.byteCount <= BulkLane.directBytesMax
         let isFirst = state.withLock { state in
-            guard state.waiting.push(batch), !state.isWriting else { return false }
+            guard isSmall && !state.isWriting || state.waiting.push(batch), !state.isWriting else { return false }
             state.isWriting = true
             return true
         }
         guard isFirst else { return }
-        while let frames = take() {
+        var first = isSmall ? [batch.joined] : nil
+        while let frames = first.take() ?? take() {
             for (position, frame) in frames.enumerated() {
                 guard let rest = writer.writeNow(frame) else { continue }
                 let later = frames[(position + 1)...]
