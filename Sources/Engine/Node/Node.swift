@@ -51,7 +51,7 @@ public final class Node {
         package var scanning: (any BlockingExecutor)?
         /// Where changes are matched with watches; nil: with reads.
         package var watchMatching: WatchHub.Matching?
-        /// With nil, each log syncs itself. Otherwise the node's owner should close ``Node/journal`` after the last write.
+        /// With nil, each log syncs itself. Otherwise the node's owner closes ``Node/journal`` after the last write.
         package var journal: LogJournal.Options?
         /// Where the journal is made and checkpointed; nil: where partitions are opened.
         package var journaling: (any BlockingExecutor)?

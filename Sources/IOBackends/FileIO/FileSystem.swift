@@ -133,7 +133,7 @@ public protocol File: AnyObject, Sendable {
     /// dirty pages, so a later success says nothing ("Can Applications Recover from fsync Failures?", ATC 2020).
     func sync() throws(FileIOError)
 
-    /// Asks the kernel to begin writing a range to the device, so that a later ``sync()`` is short. It promises nothing.
+    /// Asks the kernel to start writing a range to disk, so that a later ``sync()`` is short. It promises nothing.
     func startWriteback(at position: UInt64, count: Int)
 
     /// Sets the size; a longer file reads zeros in the new part. Not durable before ``sync()``.

@@ -28,7 +28,7 @@ public struct IOBackend: Sendable {
         self.init(kind, options, PosixFileSystem())
     }
 
-    /// The backend of a server. It has a thread that frees large deleted files in steps, so that no sync waits for that.
+    /// The backend of a server. It has a thread that frees large deleted files in steps, so that no sync waits.
     package static func ofServer(_ kind: IOBackendKind) -> IOBackend {
         IOBackend(kind, UringOptions(), PosixFileSystem(removal: GradualRemoval()))
     }

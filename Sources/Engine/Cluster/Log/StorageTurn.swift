@@ -51,7 +51,7 @@ public struct StorageTurn {
         self.batches = batches.map { $0.filter(\.storesHardState) + $0.filter { !$0.storesHardState } }
     }
 
-    /// Divides the batches into passes. A log writer performs each with ``performTogether(_:)``, and reports it at once.
+    /// Divides the batches into passes. A log writer performs each with ``performTogether(_:)``, then reports it.
     ///
     /// Appends that need at most the journal's write go first, all in one pass. A snapshot's install goes last.
     /// - Parameter batchesGain: whether the other runs are faster together too.
@@ -141,12 +141,12 @@ extension StorageTurn.Run {
     }
 
     fileprivate var isSmallAppend: Bool {
-        var bytes = 0
+        var total = 0
         for place in indices {
             guard let count = self[place].appendBytes else { return false }
-            bytes += count
+            total += count
         }
-        return bytes <= LogJournal.appendBytesMax
+        return total <= LogJournal.appendBytesMax
     }
 
     /// Holds a term or a vote.

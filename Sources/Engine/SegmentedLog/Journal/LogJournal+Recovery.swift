@@ -21,7 +21,7 @@ extension LogJournal {
         }
     }
 
-    /// The segment files that ``settle(directory:fileSystem:)`` would change. It only reads, and throws the same errors.
+    /// The segment files that ``settle(directory:fileSystem:)`` would change. It only reads, with the same errors.
     package static func unsettledFiles(
         directory: String, fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> [String] {

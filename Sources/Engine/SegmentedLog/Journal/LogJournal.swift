@@ -14,7 +14,7 @@ package final class LogJournal: Sendable {
         package var fileBytes: Int = 64 << 20
         /// The file is made once it would have saved this many syncs. A node with one busy log never has one.
         package var savingsBeforeCreation: Int = 64
-        /// Sleeps for some nanoseconds. Background work calls it between its steps, to leave the disk to the log writers.
+        /// Sleeps for some nanoseconds. Background work calls it between steps, to leave the disk to the log writers.
         package var pause: @Sendable (UInt64) -> Void = { _ in }
 
         package init() {}

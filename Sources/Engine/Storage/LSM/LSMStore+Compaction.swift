@@ -100,7 +100,7 @@ extension LSMStore {
     /// While compaction is postponed, level 0 may grow to this multiple of `level0Trigger`.
     private static var putOffFactor: Int { 2 }
 
-    /// Flushes, then compacts a key range down to the deepest level. There it loses the versions that no reader can see.
+    /// Flushes, then compacts a key range down to the deepest level. There it loses versions that no reader can see.
     ///
     /// The range includes `from` and excludes `to`; nil means no end.
     public func compact(from: [UInt8] = [], to: [UInt8]? = nil) throws(StorageError) {

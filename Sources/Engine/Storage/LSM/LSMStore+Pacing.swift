@@ -21,8 +21,8 @@ extension LSMStore {
         return rate == 0 ? 0 : UInt64(max(0, bytes)) &* rate >> Self.delayFraction
     }
 
-    /// While a sealed memtable is being flushed, the active one may fill up to half, and by half of the bytes flushed so
-    /// far. So writers are delayed only if they would fill it before the flush ends.
+    /// While a sealed memtable is being flushed, the active one may fill up to half, and by half of the bytes flushed
+    /// so far. So writers are delayed only if they would fill it before the flush ends.
     /// - Parameter filled: bytes in the active memtable.
     func paceOverlap(filled: Int) {
         let allowed = (options.memtableBytes + writtenOut.load(ordering: .relaxed)) / 2
