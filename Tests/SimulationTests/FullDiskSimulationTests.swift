@@ -56,7 +56,7 @@ import Testing
                     }
                     next += 1
                 }
-                if cluster.nodes[0].node?.host.inbox.diskRoom == .full { wasFirstFull = true }
+                noteRoom()
             }
             return live.count - before
         }
@@ -64,9 +64,14 @@ import Testing
         /// Writes until a pause frees no more space, or that many keys are stored.
         @discardableResult func fill(upTo count: Int = 10_000) throws -> Int {
             let before = live.count
-            while try write(upTo: count - (live.count - before)) > 0 { cluster.world.run(for: 3 * second) }
+            while try write(upTo: count - (live.count - before)) > 0 {
+                cluster.world.run(for: 3 * second)
+                noteRoom()
+            }
             return live.count - before
         }
+
+        private func noteRoom() { if cluster.nodes[0].node?.host.inbox.diskRoom == .full { wasFirstFull = true } }
 
         func delete(atOnce: Int, where isDeleted: (Int) -> Bool) throws {
             let deleted = live.filter(isDeleted)
