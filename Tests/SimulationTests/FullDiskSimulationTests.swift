@@ -143,7 +143,10 @@ import Testing
         let run = try Run(seed: seed, disks: [1, 8, 8].map { $0 * Self.diskBytes })
         #expect(try run.fill(upTo: 1400) >= 1400)
         let applied = run.cluster.nodes.map { $0.node?.statuses.status(of: .keyValue)?.appliedIndex ?? 0 }
-        #expect(run.wasFirstFull && applied[0] < applied[2] * 9 / 10, "\(applied)")
+        #expect(applied[0] < applied[2] * 9 / 10, "\(applied)")
+        // It stops when its disk is full, or earlier if it falls behind and the snapshot does not fit.
+        let refusals = run.cluster.nodes.flatMap { $0.reports.texts(of: .snapshotFailed) }
+        #expect(run.wasFirstFull || refusals.contains { $0.contains("no room") }, "\(refusals)")
         try run.delete(atOnce: 100) { $0 > 3 }
         run.cluster.world.run(for: 15 * Self.second)
         try run.expectRecovery()
