@@ -9,7 +9,7 @@ import Testing
 
 @testable import StrataClient
 
-@Suite(.shared) struct KeyTransactionTests {
+@Suite(.exclusive) struct KeyTransactionTests {
     private func with(
         _ services: [any RegistrableRPCService], _ body: @Sendable (StrataClient) async throws -> Void
     ) async throws {

@@ -9,7 +9,7 @@ import Testing
 
 @testable import StrataClient
 
-@Suite(.shared) struct LockTests {
+@Suite(.exclusive) struct LockTests {
     private static let older = Mvccpb_KeyValue("l/ff", revision: 3, lease: 0xFF)
     private static let own = Mvccpb_KeyValue("l/ab", revision: 5, lease: 0xAB)
 

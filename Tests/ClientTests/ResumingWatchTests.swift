@@ -9,7 +9,7 @@ import Testing
 
 @testable import StrataClient
 
-@Suite(.shared) struct ResumingWatchTests {
+@Suite(.exclusive) struct ResumingWatchTests {
     @Test func onlyEventsAndProgressMoveThePosition() throws {
         var position = WatchPosition(from: 5)
         #expect(try position.receive(.init(revision: 90, created: true)) == nil)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import ServerCommands
 
-@Suite(.shared) struct GroupsListTests {
+@Suite(.exclusive) struct GroupsListTests {
     private let names = (0..<100).map { "group\($0)" }
 
     @Test func requestsOverlapUpToTheBound() async throws {

@@ -18,7 +18,7 @@ import Testing
 @testable import KeyValue
 @testable import ServerConfig
 
-@Suite(.shared) struct GatewayTests {
+@Suite(.exclusive) struct GatewayTests {
     private struct Node: EtcdNodeSource {
         var problem: String?
 

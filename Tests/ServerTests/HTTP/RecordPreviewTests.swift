@@ -10,7 +10,7 @@ import Testing
 @testable import FrontEndKit
 @testable import WebConsole
 
-@Suite(.shared) struct RecordPreviewTests {
+@Suite(.exclusive) struct RecordPreviewTests {
     private func broker(with batches: [[[UInt8]]], headers: [RecordHeader] = []) -> FakeBroker {
         let broker = FakeBroker()
         broker.createTopic(NewTopic(name: "t", partitions: 1), ifNotExists: false) { _ in }

@@ -105,7 +105,7 @@ private struct Client {
     }
 }
 
-@Suite(.shared) struct KafkaConnectionTests {
+@Suite(.exclusive) struct KafkaConnectionTests {
     private let stage = Stage()
 
     @Test func producesOverlapAndAreAnsweredInOrder() throws {

@@ -7,7 +7,7 @@ import Testing
 
 @testable import FrontEndKit
 
-@Suite(.shared) struct TimestampSearchTests {
+@Suite(.exclusive) struct TimestampSearchTests {
     /// The records have the times 50, 10, 20, 90, 30, 90, 40 and 90.
     private func search() -> TimestampSearch {
         let broker = FakeBroker()
