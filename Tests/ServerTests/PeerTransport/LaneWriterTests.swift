@@ -1,5 +1,6 @@
 // The control and bulk lanes over a real connection whose peer reads late. Frames must arrive whole and in order,
 // whether the sending thread or the event loop writes them.
+import CNIOLinux
 import Cluster
 import Glibc
 import NIOCore

@@ -1,6 +1,7 @@
 // The snapshot lane over real sockets: frames and chunks arrive whole and in order, the queue for a stalled peer is
 // bounded, and both threads end when either side stops.
 import Base
+import CNIOLinux
 import Glibc
 import NIOCore
 import NIOPosix

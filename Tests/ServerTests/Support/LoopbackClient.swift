@@ -1,6 +1,9 @@
 // A plain TCP client for the front ends' tests: it sends the bytes that a test spells out and reads what comes back,
 // with no protocol of its own, so that a test sees what is on the wire. Its calls block, so they run off Swift's thread
 // pool.
+//
+// The compiler may take `sockaddr_in` from CNIOLinux, depending on the files that it compiles together.
+import CNIOLinux
 import Dispatch
 import Glibc
 import Synchronization
