@@ -34,7 +34,7 @@ extension Group {
             ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + $0.payload.count))
         }
         do throws(ProposalDropped) {
-            let first = try core.propose(proposed, log: log.view, into: &ready)
+            let first = try core.propose(proposed, log: log, into: &ready)
             context.schedule.touch(self)
             let frames = frame(entries, first: first, term: core.term)
             context.diskBudget.spend(frames.byteCount)

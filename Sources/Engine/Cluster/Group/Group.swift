@@ -77,14 +77,14 @@ final class Group {
     /// Feeds one input to the core and carries out its output.
     /// - Parameter frames: the frames of a received append's entries.
     func step(_ input: Input, frames: FrameBatch? = nil) {
-        core.step(input, log: log.view, into: &ready)
+        core.step(input, log: log, into: &ready)
         context.schedule.touch(self)
         absorb(frames: frames)
     }
 
     /// Feeds the core an input that mostly has no output, such as a tick. The turn then passes a partition over.
     func stepRoutinely(_ input: Input) {
-        core.step(input, log: log.view, into: &ready)
+        core.step(input, log: log, into: &ready)
         let isIdle =
             id >= .firstPartition && slot.isAwake && ready.isEmpty && proposals.isEmpty && reads.isEmpty
             && waiters.isEmpty

@@ -7,7 +7,7 @@ import SegmentedLog
 import Synchronization
 
 /// A class, because each call on a struct in a group would copy all its arrays first.
-final class LogPipeline {
+final class LogPipeline: LogReader {
     let group: GroupID
     let file: SegmentedLog
     private let hardStateFile: HardStateFile
@@ -17,7 +17,7 @@ final class LogPipeline {
     private var tail = LogTail()
     private var catchUp = CatchUpCache()
     /// The first entry that the core needed and that was not in memory.
-    private let pendingRead = PendingRead()
+    private var pendingRead: LogIndex?
     private var isReadingForFollowers = false
     /// A read failed: the next one comes after this time on the host's clock.
     private var readingPausedUntil: UInt64?
@@ -47,9 +47,14 @@ final class LogPipeline {
 
     // MARK: reading
 
-    /// The log as the group's core may ask about it.
-    var view: GroupLogView {
-        GroupLogView(tail: tail, catchUp: catchUp, file: file, pendingRead: pendingRead)
+    /// Answers the group's core. Entries that are only on disk can't be read here: this records where the missing ones
+    /// begin, the host reads them on a thread that may block, and steps the core again.
+    func entries(from: LogIndex, through: LogIndex, maxBytes: Int) -> LogRead {
+        if let headers = tail.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
+        if let headers = catchUp.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
+        if from < file.firstIndex { return .compacted }
+        pendingRead = min(pendingRead ?? from, from)
+        return .pending
     }
 
     /// Bytes of entries held in memory.
@@ -69,12 +74,12 @@ final class LogPipeline {
     }
 
     /// Whether the core has asked for entries that are not in memory.
-    var hasPendingRead: Bool { pendingRead.from != nil }
+    var hasPendingRead: Bool { pendingRead != nil }
 
     /// A read of old entries that some follower needs, when one is due.
     func nextRead(through last: LogIndex) -> LogFetch? {
-        guard let from = pendingRead.from, !isReadingForFollowers, readingPausedUntil == nil else { return nil }
-        pendingRead.clear()
+        guard let from = pendingRead, !isReadingForFollowers, readingPausedUntil == nil else { return nil }
+        pendingRead = nil
         isReadingForFollowers = true
         return LogFetch(
             group: group, purpose: .replication, log: file, from: from, through: last,
@@ -159,7 +164,7 @@ final class LogPipeline {
         finishRequest()
         tail.truncate(from: 0)
         catchUp = CatchUpCache()
-        pendingRead.clear()
+        pendingRead = nil
         self.nextOffset = nextOffset
         begin()
         request?.install = snapshot

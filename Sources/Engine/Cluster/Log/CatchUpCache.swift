@@ -1,31 +1,6 @@
-// A group's log as its core may ask about it. Entries that are only on disk can't be read here: the view records where
-// the missing ones begin, the host reads them on a thread that may block, and steps the core again.
+// The entries that a leader has read from its disk for followers. It does no I/O itself.
 import Raft
 import SegmentedLog
-
-/// The first entry that a core wanted to read and memory did not have.
-final class PendingRead {
-    private(set) var from: LogIndex?
-
-    func note(_ index: LogIndex) { from = min(from ?? index, index) }
-
-    func clear() { from = nil }
-}
-
-struct GroupLogView: LogReader {
-    var tail: LogTail
-    var catchUp: CatchUpCache
-    var file: SegmentedLog
-    var pendingRead: PendingRead
-
-    func entries(from: LogIndex, through: LogIndex, maxBytes: Int) -> LogRead {
-        if let headers = tail.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
-        if let headers = catchUp.headers(from: from, through: through, maxBytes: maxBytes) { return .entries(headers) }
-        if from < file.firstIndex { return .compacted }
-        pendingRead.note(from)
-        return .pending
-    }
-}
 
 /// Entries read back from disk for followers that lag behind the ``LogTail``.
 struct CatchUpCache {
