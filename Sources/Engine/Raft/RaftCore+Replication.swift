@@ -252,6 +252,12 @@ extension RaftCore {
 
     // MARK: Commit
 
+    /// The newest entry that this member need not send to another.
+    package var replicatedIndex: LogIndex {
+        guard role == .leader else { return lastIndex }
+        return progress.indices.reduce(lastIndex) { min($0, progress[$1].match) }
+    }
+
     /// Whether only this leader's own log write delays a commit.
     public var awaitsOwnDisk: Bool {
         guard role == .leader, durableIndex < lastIndex else { return false }

@@ -174,7 +174,8 @@ final class Group {
     }
 
     func evict() {
-        log.evict(applied: applier.applied, keeping: context.schedule.tailBytes)
+        guard log.memoryBytes > LogTail.spareBytes else { return }
+        log.evict(applied: applier.applied, replicated: core.replicatedIndex, keeping: context.schedule.tailBytes)
     }
 
     // MARK: what others see

@@ -101,12 +101,12 @@ final class LogPipeline: LogReader {
         return true
     }
 
-    /// Evicts written and applied entries while more than `keptBytes` are in memory.
-    func evict(applied: LogIndex, keeping keptBytes: Int) {
-        guard tail.byteCount > keptBytes else { return }
+    /// Evicts written and applied entries. Those above `replicated` stay for followers, up to `keptBytes`.
+    func evict(applied: LogIndex, replicated: LogIndex, keeping keptBytes: Int) {
         // Entries that are only in the page cache can be read back too.
         let written = durability == .power ? file.durableIndex : file.lastIndex
         tail.evict(through: min(applied, written), keeping: keptBytes)
+        tail.evict(through: min(applied, written, replicated), keeping: LogTail.spareBytes)
     }
 
     // MARK: writing

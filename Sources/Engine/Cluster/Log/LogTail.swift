@@ -10,6 +10,9 @@ struct LogTail {
     static let nodeBytesMax = 64 * 1024 * 1024
     /// The smallest share of a group.
     static let keptBytesMin = 64 * 1024
+    /// Bytes that stay although no follower needs them, for the case that this member becomes the leader. New entries
+    /// reuse the memory of evicted ones while it is still in the processor's caches.
+    static let spareBytes: Int = 16 * 1024
 
     /// The share of each of `count` groups.
     static func keptBytes(ofGroups count: Int) -> Int {
