@@ -70,7 +70,22 @@ extension RaftCore {
         if sleepIfIdle(&ready) { return }
         if heartbeatElapsed >= settings.heartbeatTicks { broadcastHeartbeat(&ready) }
         if settings.announcesCommits { return }
+        let before = ready.messages.count
         for slot in progress.indices where progress[slot].id != id { announceCommit(to: slot, reader, &ready) }
+        // Every member has just acknowledged the whole log, and hears of its commit now. A heartbeat would say no more.
+        let isToldToAll = progress.count > 1 && ready.messages.count - before == progress.count - 1
+        if isToldToAll, isIdle, !settings.leaseReads { heartbeatElapsed = 0 }
+    }
+
+    /// How many of the next ticks only advance timers. A host may hold them back until the next input.
+    package var quietTicks: Int {
+        guard !isAsleep, recovery == nil, stallTicksLeft == 0, !settings.leaseReads, reads.count == 0 else { return 0 }
+        guard role == .leader else { return max(electionTimeout - electionElapsed - 1, 0) }
+        for slot in progress.indices where progress[slot].id != id && progress[slot].canBumpCommit(commitIndex) {
+            return 0
+        }
+        let untilSleep = settings.quiesceTicks == 0 ? Int.max : settings.quiesceTicks - idleTicks
+        return max(min(settings.heartbeatTicks - heartbeatElapsed, pace.lossTicks - electionElapsed, untilSleep) - 1, 0)
     }
 
     /// True when a majority was heard from since the last check.

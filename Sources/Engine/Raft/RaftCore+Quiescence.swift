@@ -23,12 +23,12 @@ extension RaftCore {
         return true
     }
 
-    private var isIdle: Bool {
+    var isIdle: Bool {
         guard commitIndex == lastIndex, appliedIndex == commitIndex, reads.count == 0, transferTarget == nil,
             configurationEntries.isEmpty, !configuration.isJoint
         else { return false }
-        for member in progress where member.id != id {
-            guard member.match == lastIndex, !member.isRecovering else { return false }
+        for slot in progress.indices where progress[slot].id != id {
+            guard progress[slot].match == lastIndex, !progress[slot].isRecovering else { return false }
         }
         return true
     }

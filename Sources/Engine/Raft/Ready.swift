@@ -45,7 +45,6 @@ public struct Ready: Sendable {
     }
 
     /// Whether the host has nothing to carry out.
-    @inlinable
     package var isEmpty: Bool {
         messages.isEmpty && !needsStorage && afterDurable.isEmpty && commit == nil && reads.isEmpty
             && droppedReads.isEmpty && configuration == nil && softState == nil && snapshotsNeeded.isEmpty

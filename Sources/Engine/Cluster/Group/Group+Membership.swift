@@ -85,6 +85,7 @@ extension Group {
     private func propose(_ change: ConfigurationChange, version: UInt64) {
         let payload = ConfigurationCodec.encode(VersionedChange(change, version: version))
         let byteCount = UInt32(FrameHeader.byteCount + payload.count)
+        catchUpTicks()
         guard let index = try? core.propose(change, byteCount: byteCount, log: log, into: &ready) else { return }
         var frames = FrameBatch()
         frames.append(

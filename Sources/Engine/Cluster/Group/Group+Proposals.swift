@@ -33,6 +33,7 @@ extension Group {
         let proposed = entries.map {
             ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + $0.payload.count))
         }
+        catchUpTicks()
         do throws(ProposalDropped) {
             let first = try core.propose(proposed, log: log, into: &ready)
             context.schedule.touch(self)

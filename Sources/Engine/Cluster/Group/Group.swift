@@ -8,7 +8,7 @@ final class Group {
     let id: GroupID
     let machine: any StateMachine
     let context: HostContext
-    let slot = GroupSchedule.Slot()
+    var slot = GroupSchedule.Slot()
 
     var core: RaftCore
     let log: LogPipeline
@@ -77,6 +77,7 @@ final class Group {
     /// Feeds one input to the core and carries out its output.
     /// - Parameter frames: the frames of a received append's entries.
     func step(_ input: Input, frames: FrameBatch? = nil) {
+        catchUpTicks()
         core.step(input, log: log, into: &ready)
         context.schedule.touch(self)
         absorb(frames: frames)
@@ -84,14 +85,30 @@ final class Group {
 
     /// Feeds the core an input that mostly has no output, such as a tick. The turn then passes a partition over.
     func stepRoutinely(_ input: Input) {
+        catchUpTicks()
         core.step(input, log: log, into: &ready)
-        let isIdle =
-            id >= .firstPartition && slot.isAwake && ready.isEmpty && proposals.isEmpty && reads.isEmpty
-            && waiters.isEmpty
-            && applier.applied >= applier.committed && !log.hasPendingRead
-        if isIdle { return }
+        if slot.isAwake, isIdlePartition, Self.isEmpty(&ready) { return planTicks() }
         context.schedule.touch(self)
         absorb(frames: nil)
+    }
+
+    /// By address, because reading the property would copy all its arrays.
+    private static func isEmpty(_ ready: inout Ready) -> Bool { ready.isEmpty }
+
+    private var isIdlePartition: Bool {
+        id >= .firstPartition && proposals.isEmpty && reads.isEmpty && waiters.isEmpty
+            && applier.applied >= applier.committed && !log.hasPendingRead
+    }
+
+    /// Lets the next ticks pass a partition over that has nothing to do at them. With hundreds of partitions, each
+    /// visit misses the processor's caches.
+    func planTicks() {
+        slot.noteQuiet(ticks: isIdlePartition && writes.isEmpty && !log.isReadingPaused ? core.quietTicks : 0)
+    }
+
+    /// Gives the core the ticks that passed the group over. Call it before any other input.
+    func catchUpTicks() {
+        for _ in 0..<slot.drainOwedTicks() { core.step(.tick, log: log, into: &ready) }
     }
 
     /// Tells the core that the process was paused. No output is processed yet: messages that arrived meanwhile come

@@ -250,7 +250,7 @@ extension ClusterHost {
         watchStorage()
         watchDisks()
         schedule.dropSleeping()
-        for group in schedule.awake {
+        for group in schedule.awake where !group.slot.skipsTick() {
             group.stepRoutinely(.tick)
             if group.core.leader != nil { group.reads.retry() }
             group.resumeReading()

@@ -3,10 +3,38 @@
 import Raft
 
 final class GroupSchedule {
-    /// A group's scheduling flags. The group stores them; only the schedule writes them.
-    final class Slot {
-        fileprivate(set) var isDirty = false
-        fileprivate(set) var isAwake = false
+    /// A group's scheduling flags. The group stores them.
+    struct Slot {
+        private(set) var isDirty = false
+        private(set) var isAwake = false
+        /// The next ticks that may pass the group over, and those that have.
+        private(set) var quietTicks: Int = 0
+        private var owedTicks: Int = 0
+
+        /// - Returns: the flags as they were.
+        fileprivate mutating func touch() -> (isDirty: Bool, isAwake: Bool) {
+            (exchange(&isDirty, with: true), exchange(&isAwake, with: true))
+        }
+
+        fileprivate mutating func endTurn() { isDirty = false }
+
+        fileprivate mutating func sleep() { isAwake = false }
+
+        /// Returns whether this tick may pass the group over. The core is then owed it.
+        mutating func skipsTick() -> Bool {
+            guard !isDirty, owedTicks < quietTicks else { return false }
+            owedTicks += 1
+            return true
+        }
+
+        /// Returns the ticks that the core must get before any other input.
+        mutating func drainOwedTicks() -> Int {
+            quietTicks = 0
+            return exchange(&owedTicks, with: 0)
+        }
+
+        /// - Parameter ticks: counted from the last tick that the core got.
+        mutating func noteQuiet(ticks: Int) { quietTicks = ticks }
     }
 
     // Unchecked: every turn reads these lists several times, and nothing that changes one calls back into this type.
@@ -22,14 +50,9 @@ final class GroupSchedule {
 
     /// Marks a group dirty and awake. It runs in this turn, or in the next if this turn's groups are already chosen.
     func touch(_ group: Group) {
-        if !group.slot.isDirty {
-            group.slot.isDirty = true
-            dirty.append(group)
-        }
-        if !group.slot.isAwake {
-            group.slot.isAwake = true
-            awake.append(group)
-        }
+        let before = group.slot.touch()
+        if !before.isDirty { dirty.append(group) }
+        if !before.isAwake { awake.append(group) }
     }
 
     /// Returns this turn's groups in the order in which they were touched. They stay dirty until `endTurn(_:)`, so
@@ -41,7 +64,10 @@ final class GroupSchedule {
     }
 
     func endTurn(_ turn: [Group]) {
-        for group in turn { group.slot.isDirty = false }
+        for group in turn {
+            group.slot.endTurn()
+            group.planTicks()
+        }
     }
 
     /// Groups whose proposals are delayed.
@@ -74,10 +100,10 @@ final class GroupSchedule {
 
     /// Lets go of the groups that need no ticks.
     func dropSleeping() {
-        guard awake.contains(where: \.needsNoTicks) else { return }
+        guard awake.contains(where: { $0.slot.quietTicks == 0 && $0.needsNoTicks }) else { return }
         awake.removeAll { group in
             guard group.needsNoTicks else { return false }
-            group.slot.isAwake = false
+            group.slot.sleep()
             return true
         }
     }

@@ -92,6 +92,8 @@ final class LogPipeline: LogReader {
         if isCurrent { catchUp.insert(frames) }
     }
 
+    var isReadingPaused: Bool { readingPausedUntil != nil }
+
     func pauseReading(now: UInt64) { readingPausedUntil = now + Self.readRetryInterval }
 
     /// Whether a pause after a failed read has just ended.
