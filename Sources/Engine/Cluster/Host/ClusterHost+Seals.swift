@@ -7,6 +7,8 @@ extension ClusterHost {
     /// whose votes wait for the same disk.
     static let sealsPerTickMax = 32
     static let sealsPerTickInElections = 1
+    /// The most ticks over which the seals of busy logs are spread.
+    static let busySealTicks: Int = 500
 
     /// The end of a group's log is not sealed: something became durable, or a crash left it so.
     func noteUnsealed(_ group: Group) {
@@ -19,11 +21,16 @@ extension ClusterHost {
 
     /// Seals idle logs and records the durable position of busy ones. Called on every tick.
     func sealIdleLogs() {
-        guard !unsealed.isEmpty else { return }
+        guard unsealed.contains(where: { $0.seals.isDue(now: now, allowsBusy: true) }) else { return }
         let isSeeking = schedule.awake.contains { $0.core.leader == nil }
         var left = isSeeking ? Self.sealsPerTickInElections : Self.sealsPerTickMax
+        // A topic's logs become busy together, and their appends wait behind their seals. So those are spread out.
+        var busyLeft = 1 + unsealed.count / Self.busySealTicks
         unsealed.removeAll { group in
-            guard left > 0, group.log.isIdle, let seal = group.seals.due(now: now) else { return false }
+            guard left > 0, group.seals.isDue(now: now, allowsBusy: busyLeft > 0), group.log.isIdle,
+                let seal = group.seals.due(now: now)
+            else { return false }
+            if seal == .floor { busyLeft -= 1 }
             left -= 1
             group.log.seal(seal)
             schedule.touch(group)

@@ -20,6 +20,11 @@ struct SealTimer {
         lastRecord = now
     }
 
+    /// Whether ``due(now:)`` has a seal. That of a busy log counts only if `allowsBusy`.
+    func isDue(now: UInt64, allowsBusy: Bool) -> Bool {
+        now - lastWrite >= Self.idleTime || allowsBusy && now - lastRecord >= Self.busyTime
+    }
+
     /// Returns the seal that is due, if any, and records it as done.
     mutating func due(now: UInt64) -> StorageRequest.Seal? {
         guard isUnsealed else { return nil }
