@@ -7,7 +7,7 @@ import Records
 public import SegmentedLog
 
 /// The state machine of a partition's group.
-public final class PartitionMachine: StateMachine {
+public final class PartitionMachine: StateMachine, FrameStamper {
     private let partition: Partition
     private let files: PartitionSnapshots
     /// The entry before the log's first one when the node started.
@@ -44,9 +44,16 @@ public final class PartitionMachine: StateMachine {
 
     /// Writes the base offset and the leader epoch into a batch, and counts it as produced.
     public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
+        let records = recordCount(of: payload)
+        // Unsafe: the buffer is used only during the call.
+        payload.withUnsafeMutableBytes { stamp(framed: $0, records: records, baseOffset: baseOffset, term: term) }
+    }
+
+    package func stamp(framed payload: UnsafeMutableRawBufferPointer, records: UInt32, baseOffset: UInt64, term: UInt64)
+    {
         RecordBatchView.stamp(
-            &payload, baseOffset: Int64(baseOffset), leaderEpoch: Int32(truncatingIfNeeded: term & 0x7fff_ffff))
-        partition.counters.countProduced(records: RecordBatchView.recordCount(of: payload), bytes: payload.count)
+            payload, baseOffset: Int64(baseOffset), leaderEpoch: Int32(truncatingIfNeeded: term & 0x7fff_ffff))
+        partition.counters.countProduced(records: records, bytes: payload.count)
     }
 
     /// Refuses a batch that is too large or malformed.

@@ -168,11 +168,14 @@ public struct RecordBatchView: Sendable {
 
     /// Writes the fields that the leader decides, which the checksum does not cover, into a batch that was checked.
     public static func stamp(_ bytes: inout [UInt8], baseOffset: Int64, leaderEpoch: Int32) {
-        precondition(bytes.count >= BatchField.headerBytes, "only a checked batch may be stamped")
-        bytes.withUnsafeMutableBytes { raw in
-            raw.putBigEndian(baseOffset, at: BatchField.baseOffset)
-            raw.putBigEndian(leaderEpoch, at: BatchField.leaderEpoch)
-        }
+        bytes.withUnsafeMutableBytes { stamp($0, baseOffset: baseOffset, leaderEpoch: leaderEpoch) }
+    }
+
+    /// The same for a batch that lies in a larger buffer.
+    package static func stamp(_ raw: UnsafeMutableRawBufferPointer, baseOffset: Int64, leaderEpoch: Int32) {
+        precondition(raw.count >= BatchField.headerBytes, "only a checked batch may be stamped")
+        raw.putBigEndian(baseOffset, at: BatchField.baseOffset)
+        raw.putBigEndian(leaderEpoch, at: BatchField.leaderEpoch)
     }
 
     /// Reads the producer fields of a validated batch. All are -1 if `head` is too short.

@@ -46,19 +46,35 @@ public struct FrameBatch: Sendable {
         kind: FrameKind, index: UInt64, term: UInt64, baseOffset: UInt64, recordCount: UInt32,
         payload: UnsafeRawBufferPointer
     ) {
+        append(
+            kind: kind, index: index, term: term, baseOffset: baseOffset, recordCount: recordCount, payload: payload
+        ) { _ in }
+    }
+
+    /// Encodes one more frame, whose copy of the payload `stamp` may change before it gets its checksum.
+    package mutating func append(
+        kind: FrameKind, index: UInt64, term: UInt64, baseOffset: UInt64, recordCount: UInt32,
+        payload: UnsafeRawBufferPointer, stamp: (UnsafeMutableRawBufferPointer) -> Void
+    ) {
         let header = FrameHeader(
             kind: kind, payloadCount: UInt32(payload.count), recordCount: recordCount, index: index, term: term,
             baseOffset: baseOffset)
         check(header)
-        let checksum = payload.isEmpty ? 0 : strata_crc32c(0, payload.baseAddress, payload.count)
-        positions.append(bytes.count)
+        let start = bytes.count
+        positions.append(start)
         headers.append(header)
         withUnsafeTemporaryAllocation(byteCount: FrameHeader.byteCount, alignment: 8) { space in
-            // The allocation is not empty, so it has a base.
-            header.encode(to: space.baseAddress!, payloadChecksum: checksum)
+            space.initializeMemory(as: UInt8.self, repeating: 0)
             bytes.append(contentsOf: UnsafeRawBufferPointer(space))
         }
         bytes.append(contentsOf: payload)
+        bytes.withUnsafeMutableBytes { all in
+            let copy = UnsafeMutableRawBufferPointer(rebasing: all[(start + FrameHeader.byteCount)...])
+            stamp(copy)
+            let checksum = copy.isEmpty ? 0 : strata_crc32c(0, copy.baseAddress, copy.count)
+            // The array is not empty, so it has a base.
+            header.encode(to: all.baseAddress! + start, payloadChecksum: checksum)
+        }
     }
 
     /// Encodes a frame whose payload is an array. Traps if the frame does not continue the batch.

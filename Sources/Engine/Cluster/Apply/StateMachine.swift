@@ -226,3 +226,9 @@ extension StateMachine {
     /// Does nothing by default.
     public func didInstallSnapshot(through index: LogIndex) {}
 }
+
+/// A state machine whose stamp keeps a command's size. It stamps the command in its frame, which saves a copy.
+package protocol FrameStamper: AnyObject {
+    /// Takes the place of ``StateMachine/stamp(_:baseOffset:term:)``. The buffer is valid only during the call.
+    func stamp(framed payload: UnsafeMutableRawBufferPointer, records: UInt32, baseOffset: UInt64, term: Term)
+}

@@ -216,15 +216,21 @@ extension Group {
     /// Frames proposed entries and remembers who waits for them.
     private func frame(_ entries: [JoinedEntry], first: LogIndex, term: Term) -> FrameBatch {
         var frames = FrameBatch()
+        frames.reserveCapacity(bytes: entries.reduce(0) { $0 + FrameHeader.byteCount + $1.payload.count })
         var offset = log.nextOffset
         for (position, entry) in entries.enumerated() {
             let index = first + UInt64(position)
             var payload = entry.payload
-            if entry.kind == nil { machine.stamp(&payload, baseOffset: offset, term: term) }
+            let stamper = entry.kind == nil ? frameStamper : nil
+            if entry.kind == nil, stamper == nil { machine.stamp(&payload, baseOffset: offset, term: term) }
             let records = entry.kind == nil ? machine.recordCount(of: payload) : 0
-            frames.append(
-                kind: entry.kind ?? machine.frameKind, index: index, term: term, baseOffset: offset,
-                recordCount: records, payload: payload)
+            // Unsafe: both buffers are used only during the call.
+            payload.withUnsafeBytes { payload in
+                frames.append(
+                    kind: entry.kind ?? machine.frameKind, index: index, term: term, baseOffset: offset,
+                    recordCount: records, payload: payload
+                ) { stamper?.stamp(framed: $0, records: records, baseOffset: offset, term: term) }
+            }
             let base = offset
             for (_, proposal) in entry.proposals where proposal.wait == .appended {
                 log.whenDurable(answer: proposal, with: base)

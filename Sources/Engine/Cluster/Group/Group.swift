@@ -7,6 +7,8 @@ import SegmentedLog
 final class Group {
     let id: GroupID
     let machine: any StateMachine
+    /// The same machine, if it stamps a command without a copy.
+    let frameStamper: (any FrameStamper)?
     let context: HostContext
     var slot = GroupSchedule.Slot()
 
@@ -45,6 +47,7 @@ final class Group {
         self.id = id
         self.log = log
         self.machine = machine
+        frameStamper = machine as? any FrameStamper
         self.core = core
         self.context = context
         members = GroupMembers(history: history)
