@@ -37,6 +37,12 @@ final class ProduceBudget: Sendable {
             used == 0 || used + count <= ProduceBudget.bytesMax
         }
 
+        mutating func enterAtOnce(bytes count: Int) -> Bool {
+            guard waitingCount == 0, !isReleasing, Self.hasRoom(for: count, beside: bytes) else { return false }
+            bytes += count
+            return true
+        }
+
         mutating func append(_ item: Waiting) {
             waitingBytes += item.bytes
             waiting.append(item)
@@ -67,6 +73,9 @@ final class ProduceBudget: Sendable {
     /// Bytes in use, and bytes that wait.
     var usage: (bytes: Int, waiting: Int) { state.withLock { ($0.bytes, $0.waitingBytes) } }
 
+    /// Returns whether a batch may begin now. If not, call ``enter(bytes:begin:refuse:)``.
+    func enterAtOnce(bytes: Int) -> Bool { state.withLock { $0.enterAtOnce(bytes: bytes) } }
+
     /// Lets a batch begin when there is room: now, or later in order. Exactly one of the two closures is called.
     func enter(
         bytes: Int, begin: @escaping @Sendable () -> Void, refuse: @escaping @Sendable (RequestError) -> Void
@@ -74,12 +83,7 @@ final class ProduceBudget: Sendable {
         enum Outcome { case begins, waits, refused }
         let now = clock()
         let outcome: Outcome = state.withLock { state in
-            if state.waitingCount == 0, !state.isReleasing,
-                State.hasRoom(for: bytes, beside: state.bytes)
-            {
-                state.bytes += bytes
-                return .begins
-            }
+            if state.enterAtOnce(bytes: bytes) { return .begins }
             guard state.waitingBytes + bytes <= Self.waitingBytesMax, state.waitingCount < Self.waitingMax else {
                 return .refused
             }
@@ -99,6 +103,7 @@ final class ProduceBudget: Sendable {
     func leave(bytes: Int) {
         let releases = state.withLock { state in
             state.bytes -= bytes
+            guard state.waitingCount > 0 else { return false }
             defer { state.isReleasing = true }
             return !state.isReleasing
         }

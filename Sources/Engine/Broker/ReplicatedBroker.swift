@@ -79,40 +79,57 @@ public final class ReplicatedBroker: BrokerService {
             return completion(.failure(error))
         }
         // The slice is a whole array, so this copies nothing.
-        let (batch, records) = (Array(admitted.bytes), UInt32(admitted.count))
-        let patience = UInt64(waitMilliseconds) * 1_000_000
-        locate(topic, partition, patience: patience, completion) { [self] group in
-            if let error = refusal(of: group, topic, partition, batch.count, patience: patience) {
-                return completion(.failure(error))
-            }
-            budget.enter(bytes: batch.count) { [self] in
-                propose(batch, of: records, to: group, acks: acks, patience: patience) { result in
-                    guard acks != .none else { return }
-                    completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records) })
-                }
-                // The answer may release the producer's next batch, which must not overtake this one.
-                if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
-            } refuse: {
-                completion(.failure($0))
-            }
+        let checked = CheckedBatch(
+            bytes: Array(admitted.bytes), records: UInt32(admitted.count), acks: acks,
+            leaderTimeout: UInt64(waitMilliseconds) * 1_000_000, completion: completion)
+        // Only a batch that has to wait needs closures.
+        if let record = topics.record(topic), let group = record.group(of: partition),
+            BrokerLimits.check(access: topic) == nil
+        {
+            return enqueue(checked, for: group, topic, partition, record)
+        }
+        locate(topic, partition, patience: checked.leaderTimeout, completion) { [self] group in
+            enqueue(checked, for: group, topic, partition, topics.record(topic))
+        }
+    }
+
+    private struct CheckedBatch: Sendable {
+        let bytes: [UInt8]
+        let records: UInt32
+        let acks: Acks
+        /// In nanoseconds.
+        let leaderTimeout: UInt64
+        let completion: @Sendable (Result<ProduceReceipt, RequestError>) -> Void
+    }
+
+    private func enqueue(
+        _ batch: CheckedBatch, for group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?
+    ) {
+        if let error = refusal(of: group, topic, partition, record, batch.bytes.count, patience: batch.leaderTimeout) {
+            return batch.completion(.failure(error))
+        }
+        if budget.enterAtOnce(bytes: batch.bytes.count) { return propose(batch, to: group) }
+        budget.enter(bytes: batch.bytes.count) { [self] in
+            propose(batch, to: group)
+        } refuse: {
+            batch.completion(.failure($0))
         }
     }
 
     /// Proposes a batch that the budget has room for.
-    private func propose(
-        _ batch: [UInt8], of records: UInt32, to group: GroupID, acks: Acks, patience: UInt64,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        let (budget, count) = (budget, batch.count)
+    private func propose(_ batch: CheckedBatch, to group: GroupID) {
+        let (count, records, acks, completion) = (batch.bytes.count, batch.records, batch.acks, batch.completion)
         var proposal = Proposal(
-            payload: batch, operations: records, wait: acks == .quorum ? .applied : .appended, mayForward: false,
-            leaderPatience: patience
-        ) { result in
-            completion(result)
+            payload: batch.bytes, operations: records, wait: acks == .quorum ? .applied : .appended, mayForward: false,
+            leaderPatience: batch.leaderTimeout
+        ) { [budget] result in
+            if acks != .none { completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records) }) }
             budget.leave(bytes: count)
         }
         proposal.isChecked = true
         inbox.post(.propose(group, proposal))
+        // The answer may release the producer's next batch, which must not overtake this one.
+        if acks == .none { completion(.success(ProduceReceipt(baseOffset: 0, recordCount: records))) }
     }
 
     /// Refuses batches that have waited for their turn for too long. Call it several times a second.
@@ -120,11 +137,11 @@ public final class ReplicatedBroker: BrokerService {
 
     /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.
     private func refusal(
-        of group: GroupID, _ topic: String, _ partition: UInt32, _ byteCount: Int, patience: UInt64
+        of group: GroupID, _ topic: String, _ partition: UInt32, _ record: TopicRecord?, _ byteCount: Int,
+        patience: UInt64
     ) -> RequestError? {
         // Any other node names the leader, so that the producer moves there.
         if let refusal = disk.refusal, statuses.status(of: group)?.role == .leader { return refusal }
-        let record = topics.record(topic)
         if let most = record?.settings.maxMessageBytes, byteCount > most {
             return .invalid(
                 .batchTooLarge,
@@ -135,8 +152,9 @@ public final class ReplicatedBroker: BrokerService {
             if let elsewhere = holder(of: partition, in: record) { return .notLeader(leader: elsewhere) }
             return patience > 0 ? nil : Self.opening(topic, partition)
         }
+        if status.role == .leader { return nil }
         let leader = leader(of: group)
-        guard status.role != .leader, leader != nil || patience == 0 else { return nil }
+        guard leader != nil || patience == 0 else { return nil }
         return .notLeader(leader: leader)
     }
 

@@ -79,8 +79,9 @@ extension ServiceGate: BrokerService {
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
-        guard let current else { return completion(.failure(notYet)) }
-        current.broker.produce(
+        // Without a copy of all services.
+        guard let broker = services.withLock({ $0?.broker }) else { return completion(.failure(notYet)) }
+        broker.produce(
             topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: waitMilliseconds,
             completion: completion)
     }
