@@ -88,7 +88,8 @@ package struct KafkaCoder {
         guard let count: Int = readLength(isShort: true) else { return value = nil }
         guard count <= Self.stringBytesMax else { return fail(.invalidLength) }
         // A repaired name would be another name.
-        value = String(validating: buffer.readableBytesView.prefix(count), as: UTF8.self)
+        // Unsafe: the bytes are copied during the call.
+        value = buffer.withUnsafeReadableBytes { String(wire: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
         if value == nil { fail(.invalidText) }
         buffer.moveReaderIndex(forwardBy: count)
     }
@@ -257,5 +258,16 @@ package struct KafkaCoder {
             rest >>= 7
         }
         write(UInt8(rest))
+    }
+}
+
+extension String {
+    /// Nil unless the bytes are UTF-8. The general check looks up generic metadata, which ASCII does not need.
+    fileprivate init?(wire bytes: UnsafeRawBufferPointer) {
+        if bytes.allSatisfy({ $0 < 0x80 }) {
+            self.init(decoding: bytes, as: UTF8.self)
+        } else {
+            self.init(validating: bytes, as: UTF8.self)
+        }
     }
 }

@@ -29,6 +29,7 @@ package enum KafkaFrame {
     package static let responseElementsMax: Int = 1_000_000
 
     /// Reads a request from what follows its ``KafkaRequestHeader``. Like Kafka, it ignores bytes after the last field.
+    @_specialize(where Request == ProduceRequest)
     package static func readRequest<Request: KafkaRequest>(
         _: Request.Type, version: Int16, from rest: ByteBuffer
     ) throws(KafkaCodingError) -> Request {
@@ -53,6 +54,7 @@ package enum KafkaFrame {
         }
     }
 
+    @_specialize(where Request == ProduceRequest)
     package static func response<Request: KafkaRequest>(
         _ response: Request.Response, to _: Request.Type, version: Int16, correlationID: Int32
     ) throws(KafkaCodingError) -> ByteBuffer {
