@@ -17,7 +17,7 @@ extension Caller {
 /// Stands in front of every service but `Peer`.
 package struct AccessInterceptor: ServerInterceptor {
     let authenticator: Authenticator
-    private let requests: ServiceRequests
+    let requests: ServiceRequests
     private let rules = GRPCRules()
 
     package init(authenticator: Authenticator, requests: ServiceRequests) {

@@ -1,4 +1,4 @@
-// The broker's streams: pipelined produce, and consuming as records or as whole batches.
+// The broker's streams: consuming as records or as whole batches.
 import AccessControl
 import Base
 import Broker
@@ -11,73 +11,6 @@ import StrataProtocol
 import SwiftProtobuf
 
 extension BrokerGRPCService {
-    /// Pipelines produce requests up to the limits of `ProduceWindow`. Answers carry their request's ID and come in any
-    /// order. Unless it breaks, the stream ends after the last answer: normally if the client closes its side, with the
-    /// refusal if access is denied or a message has too many elements, or with UNAVAILABLE if the server shuts down
-    /// first.
-    func produceStream(
-        request: RPCAsyncSequence<Strata_V1_ProduceRequest, any Error>,
-        response: RPCWriter<Strata_V1_ProduceResponse>, context: ServerContext
-    ) async throws {
-        let window = ProduceWindow()
-        try await withRPCCancellationHandler {
-            try await withThrowingTaskGroup(of: Bool.self) { group in
-                group.addTask {
-                    defer { window.finish() }
-                    for try await message in request {
-                        guard await admit(message, to: window) else { return false }
-                    }
-                    return false
-                }
-                group.addTask {
-                    defer { window.abort() }
-                    while let batch = await window.next() { try await response.write(contentsOf: batch) }
-                    return true
-                }
-                // Wait for the writer only: the reader may still be waiting for an idle client.
-                var refusal: (any Error)?
-                var isWritten = false
-                while !isWritten, let result = await group.nextResult() {
-                    // The batches before a refused one may be stored, so they get their answers first.
-                    if let found = result.refusal { refusal = found } else { isWritten = try result.get() }
-                }
-                group.cancelAll()
-                while let result = await group.nextResult() { refusal = refusal ?? result.refusal }
-                if let refusal { throw refusal }
-            }
-            if window.isCut { throw Self.shuttingDown(nil, "go on") }
-        } onCancelRPC: {
-            window.cut()
-        }
-    }
-
-    /// Returns the request's batch. A batch over a rate limit is answered as not stored, and the stream continues.
-    private static func batchWithinRates(_ request: Strata_V1_ProduceRequest) throws(RequestError) -> [UInt8] {
-        let caller = Caller.ofCall
-        do { try caller.admit() } catch { throw .unavailable(error.sentence) }
-        let batch = try request.batch(now: now)
-        caller.count(bytes: batch.count)
-        return batch
-    }
-
-    /// Starts one request of a stream when there is room. False when the stream is over.
-    private func admit(_ request: Strata_V1_ProduceRequest, to window: ProduceWindow) async -> Bool {
-        let batch: [UInt8]
-        do throws(RequestError) {
-            batch = try Self.batchWithinRates(request)
-        } catch {
-            guard await window.enter(bytes: 0) else { return false }
-            window.answer(.init(request.requestID, .failure(error)), bytes: 0)
-            return true
-        }
-        let bytes = batch.count
-        guard await window.enter(bytes: bytes) else { return false }
-        func begin() { start(request, batch) { window.answer($0, bytes: bytes) } }
-        // Validating a compressed batch decompresses it, so keep that off the event loops.
-        if RecordBatchView.isCompressed(batch) { await besideEventLoops { begin() } } else { begin() }
-        return true
-    }
-
     /// Streams decoded records. At an unreadable batch, sends all earlier records and ends with DATA_LOSS. The status
     /// carries the offset to resume from.
     func consume(
@@ -361,7 +294,7 @@ extension BrokerGRPCService {
         }
     }
 
-    private static func shuttingDown(_ offset: UInt64?, _ advice: String = "read on") -> RPCError {
+    static func shuttingDown(_ offset: UInt64?, _ advice: String = "read on") -> RPCError {
         RPCError(
             code: .unavailable,
             message: "the node is shutting down; \(advice) at another" + (offset.map { ", from offset \($0)" } ?? ""),
@@ -382,14 +315,5 @@ extension BrokerGRPCService {
                 StatusMetadata.errorCode: "\(Strata_V1_ErrorCode.errorCorruptMessage.rawValue)",
                 StatusMetadata.nextOffset: "\(next)",
             ])
-    }
-}
-
-extension Result<Bool, any Error> {
-    /// The failure, if it refuses one message and leaves the stream able to answer.
-    fileprivate var refusal: (any Error)? {
-        guard case .failure(let error) = self else { return nil }
-        if error is AccessRefusal { return error }
-        return (error as? RPCError)?.code == .resourceExhausted ? error : nil
     }
 }

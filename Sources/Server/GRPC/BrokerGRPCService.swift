@@ -1,20 +1,21 @@
-// The broker over gRPC: topics, metadata and single batches. It only translates; a `notLeader` failure carries the
-// leader's address if that is known. The streams are in BrokerGRPCService+Streams.swift.
+// The broker over gRPC: topics and metadata. It only translates; a `notLeader` failure carries the leader's address if
+// that is known. Consumers are served in BrokerGRPCService+Streams.swift, and producers by ``ProduceCall``.
 import AccessControl
 package import Broker
 package import Cluster
 import Foundation
 package import FrontEndKit
 import GRPCCore
+import GRPCProtobuf
 import StrataProtocol
 import SwiftProtobuf
 
 /// `strata.v1.LogBroker` over a broker.
-package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
+package struct BrokerGRPCService: RegistrableRPCService {
     let broker: any BrokerService
     let pending: PendingRequests
     let operations: GRPCOperations
-    private let batches: ProduceRequests
+    let batches: ProduceRequests.Service
 
     package init(
         broker: any BrokerService, inbox: HostInbox? = nil, pending: PendingRequests = .shared,
@@ -23,7 +24,17 @@ package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
         self.operations = operations
         self.broker = broker
         self.pending = pending
-        batches = ProduceRequests(broker: broker, inbox: inbox, pending: pending, metrics: operations.produce)
+        batches = ProduceRequests.Service(broker: broker, inbox: inbox, metrics: operations.produce)
+    }
+
+    func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {
+        typealias Methods = Strata_V1_LogBroker.Method
+        router.register(Methods.CreateTopic.descriptor, unary: createTopic)
+        router.register(Methods.ListTopics.descriptor, unary: listTopics)
+        router.register(Methods.FetchMetadata.descriptor, unary: fetchMetadata)
+        router.register(Methods.InitProducer.descriptor, unary: initProducer)
+        router.register(Methods.Consume.descriptor, download: consume)
+        router.register(Methods.ConsumeBatches.descriptor, download: consumeBatches)
     }
 
     func createTopic(
@@ -99,61 +110,33 @@ package struct BrokerGRPCService: Strata_V1_LogBroker.SimpleServiceProtocol {
             }
         }
     }
-
-    func produce(
-        request: Strata_V1_ProduceRequest, context: ServerContext
-    ) async throws -> Strata_V1_ProduceResponse {
-        await besideEventLoops {
-            await withCheckedContinuation { continuation in
-                switch Result(catching: { () throws(RequestError) in try request.batch(now: Self.now) }) {
-                case .success(let batch): start(request, batch) { continuation.resume(returning: $0) }
-                case .failure(let error): continuation.resume(returning: .init(request.requestID, .failure(error)))
-                }
-            }
-        }
-    }
-
-    /// Hands one batch to the broker; `respond` is called once, on any thread, with the result or a time-out.
-    func start(
-        _ request: Strata_V1_ProduceRequest, _ batch: [UInt8],
-        respond: @escaping @Sendable (Strata_V1_ProduceResponse) -> Void
-    ) {
-        let id = request.requestID
-        let acks: Acks
-        switch request.acks {
-        case .unspecified, .quorum: acks = .quorum
-        case .leader: acks = .leader
-        case .none: acks = .none
-        case .UNRECOGNIZED(let number):
-            let error = RequestError.invalid(.unsupported, "acks \(number) is not known; use NONE, LEADER or QUORUM")
-            return respond(.init(id, .failure(error)))
-        }
-        batches.submit(
-            batch, to: request.topic, request.partition, acks: acks,
-            milliseconds: request.timeoutMs == 0 ? nil : request.timeoutMs
-        ) { result, name in
-            var response = Strata_V1_ProduceResponse(id, result)
-            if let name { response.errorMessage += " (request \(name))" }
-            respond(response)
-        }
-    }
-
-    /// Milliseconds since 1970.
-    package static var now: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
 }
 
-extension Strata_V1_ProduceResponse {
-    init(_ requestID: UInt64, _ result: Result<ProduceReceipt, RequestError>) {
-        self.init()
-        self.requestID = requestID
-        switch result {
-        case .success(let receipt):
-            baseOffset = receipt.baseOffset
-            recordCount = receipt.recordCount
-        case .failure(let error):
-            self.error = error.code
-            errorMessage = "\(error)"
-            if let leader = error.leaderHint { leaderHint = leader }
+/// The generated protocol of a service can't leave a method out.
+extension RPCRouter {
+    fileprivate mutating func register<Input: SwiftProtobuf.Message, Output: SwiftProtobuf.Message>(
+        _ method: MethodDescriptor, unary answer: @escaping @Sendable (Input, ServerContext) async throws -> Output
+    ) {
+        registerHandler(
+            forMethod: method, deserializer: ProtobufDeserializer<Input>(), serializer: ProtobufSerializer<Output>()
+        ) { request, context in
+            let message = try await answer(ServerRequest(stream: request).message, context)
+            return StreamingServerResponse(single: ServerResponse(message: message))
+        }
+    }
+
+    fileprivate mutating func register<Input: SwiftProtobuf.Message, Output: SwiftProtobuf.Message>(
+        _ method: MethodDescriptor,
+        download answer: @escaping @Sendable (Input, RPCWriter<Output>, ServerContext) async throws -> Void
+    ) {
+        registerHandler(
+            forMethod: method, deserializer: ProtobufDeserializer<Input>(), serializer: ProtobufSerializer<Output>()
+        ) { request, context in
+            let message = try await ServerRequest(stream: request).message
+            return StreamingServerResponse { writer in
+                try await answer(message, writer, context)
+                return [:]
+            }
         }
     }
 }

@@ -50,8 +50,11 @@ package struct GRPCListener: Service {
     func bind() async throws -> (transport: GRPCTransport, server: GRPCServer<GRPCTransport>) {
         let keys = KeyMethods(
             layer: layer, authenticator: access.authenticator, operations: operations.keys, tracer: operations.tracer)
+        let produce = services.lazy.compactMap { $0 as? BrokerGRPCService }.first.map {
+            ProduceMethods(batches: $0.batches, requests: access.requests)
+        }
         let transport = try await GRPCTransport(
-            address: address, keys: keys, etcd: etcd, diagnostics: diagnostics, metrics: connections,
+            address: address, keys: keys, etcd: etcd, produce: produce, diagnostics: diagnostics, metrics: connections,
             gate: access.authenticator.connections, others: others)
         let interceptors = operations.interceptors + access.pipeline
         return (transport, GRPCServer(transport: transport, services: services, interceptorPipeline: interceptors))

@@ -32,7 +32,7 @@ struct GRPCRule: Sendable {
 }
 
 /// The rules of all services but `Peer`, which checks node certificates itself, and `KeyValue`, whose methods are
-/// ``KeyMethod``s.
+/// ``KeyMethod``s. A ``ProduceCall`` checks its messages itself.
 struct GRPCRules: Sendable {
     private var rules: [MethodDescriptor: GRPCRule] = [:]
 
@@ -60,8 +60,6 @@ struct GRPCRules: Sendable {
         rules[Log.ListTopics.descriptor] = GRPCRule(Log.ListTopics.Input.self) { _ in .describeTopics([]) }
         rules[Log.FetchMetadata.descriptor] = GRPCRule(Log.FetchMetadata.Input.self) { .describeTopics($0.topics) }
         rules[Log.InitProducer.descriptor] = GRPCRule(Log.InitProducer.Input.self) { _ in .initProducer }
-        rules[Log.Produce.descriptor] = GRPCRule(Log.Produce.Input.self) { .produce($0.topic) }
-        rules[Log.ProduceStream.descriptor] = GRPCRule(Log.ProduceStream.Input.self, .upload) { .produce($0.topic) }
         rules[Log.Consume.descriptor] = GRPCRule(Log.Consume.Input.self, .download) { .consume($0.topic) }
         rules[Log.ConsumeBatches.descriptor] = GRPCRule(Log.ConsumeBatches.Input.self, .download) { .consume($0.topic) }
     }

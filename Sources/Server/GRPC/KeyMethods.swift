@@ -148,7 +148,7 @@ struct KeyCall {
 
     mutating func receive(_ bytes: UnsafeRawBufferPointer) throws(RPCError) {
         try messages.append(bytes)
-        if messages.messageCount + (messages.isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
+        try messages.requireAtMostOne()
     }
 
     /// A stranger gets no more than the first window.
@@ -157,12 +157,10 @@ struct KeyCall {
     /// Decodes the request after its last frame.
     mutating func drainRequest() throws(RPCError) -> KeyMethod.Request {
         guard let message = messages.next() else {
-            throw messages.isInMessage ? MessageReader.cutShort : Self.notOneMessage
+            throw messages.isInMessage ? MessageReader.cutShort : MessageReader.notOneMessage
         }
         return try method.request(message)
     }
-
-    private static let notOneMessage = RPCError(code: .internalError, message: "this method takes exactly one message")
 }
 
 extension RPCError {

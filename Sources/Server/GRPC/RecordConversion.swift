@@ -7,23 +7,23 @@ import Records
 import StrataProtocol
 import SwiftProtobuf
 
-extension Strata_V1_ProduceRequest {
+extension ProduceMessage {
     /// The last millisecond of the year 9999, where many clients' date types end.
     private static let timestampMsMax: Int64 = 253_402_300_799_999
 
     /// The batch to append: the one that was sent, or one built from the records.
     /// - Parameter now: milliseconds since 1970, for records without a time.
-    func batch(now: Int64) throws(RequestError) -> [UInt8] {
+    func batch(now: @autoclosure () -> Int64) throws(RequestError) -> [UInt8] {
         guard records.isEmpty else {
             guard recordBatch.isEmpty else {
                 throw .invalid(.corruptBatch, "a request holds records or a record batch, not both")
             }
-            return try encodedRecords(now: now)
+            return try encodedRecords(now: now())
         }
         guard !recordBatch.isEmpty else {
             throw .invalid(.corruptBatch, "the request holds no records; send at least one")
         }
-        return Array(recordBatch)
+        return recordBatch
     }
 
     private func encodedRecords(now: Int64) throws(RequestError) -> [UInt8] {

@@ -55,7 +55,6 @@ final class KafkaContext: Sendable {
     }
 
     var services: KafkaServices { session.server.services }
-    var produceQueue: ProduceQueue { session.produceQueue }
     var brokers: KafkaBrokers { brokers(services.members()) }
     /// The most bytes of records that a Fetch may collect now.
     var answerBytesMax: Int { min(session.server.fetchBytesMax, caller.bytesPerSecond) }

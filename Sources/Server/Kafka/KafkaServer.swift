@@ -22,7 +22,7 @@ package struct KafkaServices: Sendable {
     let settings: KafkaSettings
     let metrics: RequestMetrics
     let pending: PendingRequests = .shared
-    let batches: ProduceRequests
+    let batches: ProduceRequests.Service
     let requests: ServiceRequests
 
     /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
@@ -38,8 +38,8 @@ package struct KafkaServices: Sendable {
         self.topics = topics
         self.settings = settings
         self.metrics = metrics
-        batches = ProduceRequests(
-            broker: broker, inbox: inbox, pending: .shared, metrics: metrics.operation("Produce", of: .kafka))
+        batches = ProduceRequests.Service(
+            broker: broker, inbox: inbox, metrics: metrics.operation("Produce", of: .kafka))
         requests = ServiceRequests { groups.topicName($0) }
     }
 }
@@ -100,7 +100,7 @@ package final class KafkaServer: SharedPortProtocol {
         try ConnectionMeter.move(on: channel, to: services.metrics.kafka)
         // A producer with acks=0 may close before the node has started all of its requests.
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-        let session: KafkaSession = KafkaSession(self, connection, localAddress: channel.localAddress)
+        let session = KafkaSession(self, connection, localAddress: channel.localAddress, on: channel.eventLoop)
         try channel.pipeline.syncOperations.addHandlers(WriteCoalescer(), KafkaConnection(session, executor: executor))
     }
 

@@ -319,11 +319,12 @@ private func produce(_ mutator: inout Mutator) throws {
     }
     var bytes: [UInt8] = try golden.serializedBytes()
     mutator.reshape(&bytes, donor: bytes)
+    _ = try ProduceMessage(bytes)
     var request = try Strata_V1_ProduceRequest(serializedBytes: bytes)
     if !request.records.isEmpty, mutator.chance(1, in: 2) {
         let number = Int64(bitPattern: mutator.number(near: 253_402_300_799_999))
         request.records[mutator.below(request.records.count)].timestampMs = number
     }
-    let batch = try request.batch(now: 1_700_000_000_000)
+    let batch = try ProduceMessage(request.serializedBytes()).batch(now: 1_700_000_000_000)
     _ = try RecordBatchView(validating: batch)
 }

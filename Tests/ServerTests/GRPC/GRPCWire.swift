@@ -25,14 +25,20 @@ final class GRPCWire {
     ///   - window: of each stream. That of the connection is never used up.
     ///   - acceptsSettings: whether the server's settings are acknowledged.
     init(
-        _ layer: RequestLayer, etcd: EtcdService? = nil, window: Int, acceptsSettings: Bool = true,
+        _ layer: RequestLayer, etcd: EtcdService? = nil, broker: FakeBroker? = nil, window: Int,
+        acceptsSettings: Bool = true,
         isStranger: Bool = false
     ) throws {
         let gate = ConnectionGate()
         let keys = KeyMethods(
             layer: layer, authenticator: .off, operations: KeyOperations(RequestMetrics(), of: .grpc), tracer: nil)
         let accepted = AcceptedConnection(channel, id: 1, listener: .grpc, awaitsAuthentication: isStranger)
-        connection = GRPCConnection(accepted, gate: gate, keys: keys, etcd: etcd, on: channel.eventLoop) { _ in }
+        let produce = broker.map {
+            ProduceMethods(batches: BrokerGRPCService(broker: $0).batches, requests: ServiceRequests { _ in nil })
+        }
+        connection = GRPCConnection(
+            accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop
+        ) { _ in }
         try channel.pipeline.syncOperations.addHandler(connection)
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
         try channel.writeInbound(ByteBuffer(string: "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"))

@@ -46,7 +46,7 @@ import Testing
                 }
                 let offsets = answers.values.filter { $0.error == .errorNone }.map(\.baseOffset).sorted()
                 #expect(offsets == (0..<UInt64(offsets.count)).map { $0 })
-                #expect(broker.inFlightMost > 32 && broker.inFlightMost <= ProduceWindow.requestsMax)
+                #expect(broker.inFlightMost > 32 && broker.inFlightMost <= ProduceCall.requestsMax)
             }
         }
     }
@@ -80,45 +80,5 @@ import Testing
             }
             try await group.waitForAll()
         }
-    }
-
-    @Test func theWindowHoldsTheReaderBackByBytes() async throws {
-        let window = ProduceWindow()
-        let half = ProduceWindow.bytesMax / 2
-        var isAdmitted = await window.enter(bytes: half)
-        #expect(isAdmitted)
-        isAdmitted = await window.enter(bytes: half)
-        #expect(isAdmitted)
-        let tasks = SerialTasks()
-        let hasEntered = Mutex(false)
-        let third = await tasks.start {
-            defer { hasEntered.withLock { $0 = true } }
-            return await window.enter(bytes: 1)
-        }
-        #expect(hasEntered.withLock { !$0 }, "the window is full")
-        window.answer(.init(), bytes: half)
-        let batch = await window.next()
-        #expect(batch?.count == 1)
-        #expect(await third.value)
-        window.answer(.init(), bytes: half)
-        window.answer(.init(), bytes: 1)
-        window.finish()
-        let rest = await window.next()
-        #expect(rest?.count == 2)
-        let end = await window.next()
-        #expect(end == nil)
-        isAdmitted = await window.enter(bytes: 1)
-        #expect(!isAdmitted)
-    }
-
-    @Test func abortingReleasesBothSides() async throws {
-        let window = ProduceWindow()
-        _ = await window.enter(bytes: ProduceWindow.bytesMax)
-        let tasks = SerialTasks()
-        let reader = await tasks.start { await window.enter(bytes: 1) }
-        let writer = await tasks.start { await window.next() }
-        window.abort()
-        #expect(await reader.value == false)
-        #expect(await writer.value == nil)
     }
 }

@@ -28,6 +28,8 @@ import Testing
                         #expect(KeyMethod.byPath["/\(name)/\(method.name)"] != nil, "the request layer checks it")
                         continue
                     }
+                    // A `ProduceCall` checks its messages itself.
+                    if ProduceMethod.allCases.contains(where: { $0.path == "/\(name)/\(method.name)" }) { continue }
                     // A descriptor may carry the type of its call, which is then a part of its identity.
                     let found = ([nil] + MethodDescriptor.RPCType.allCases.map(Optional.some)).compactMap {
                         rules[MethodDescriptor(fullyQualifiedService: name, method: method.name, type: $0)]?.shape

@@ -42,6 +42,13 @@ final class FakeBroker: BrokerService {
     /// Answers no produce request until `count` batches have been in flight together.
     func holdAnswers(untilInFlight count: Int) { state.withLock { $0.answersFromInFlight = count } }
 
+    /// Sends the oldest of the held answers, on this thread.
+    func releaseAnswers(_ count: Int) {
+        for _ in 0..<count { state.withLock { $0.heldAnswers.removeFirst() }() }
+    }
+
+    var heldAnswerCount: Int { state.withLock { $0.heldAnswers.count } }
+
     var fetchCount: Int { state.withLock { $0.fetches } }
 
     /// Makes every produce, fetch and offsets request fail with `error`; nil ends the failures.

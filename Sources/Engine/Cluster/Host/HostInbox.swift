@@ -59,7 +59,7 @@ extension HostEvent {
     }
 
     /// Whether the event must wake a sleeping host.
-    var rousesHost: Bool {
+    package var rousesHost: Bool {
         switch self {
         case .stored(let receipt): receipt.isExpected
         // Heartbeats can wait: the host wakes for its own at least as often as it checks for silent peers.
@@ -184,7 +184,10 @@ public final class HostInbox: Sendable {
     package func holdTurn() -> Bool { content.withLock { !exchange(&$0.awake, with: true) } }
 
     /// Runs the turn that was held, under the rules of ``deliver(_:lane:)``.
-    package func releaseTurn() { takeTurn() }
+    package func releaseTurn() {
+        let bytes = content.withLock { content in content.bulk.indices.reduce(0) { $0 + content.bulk[$1].byteCount } }
+        if bytes > Self.deliveredBytesMax { wake() } else { takeTurn() }
+    }
 
     /// Charges a proposal to the budget, or refuses it.
     private func admit(_ event: HostEvent) -> HostEvent? {

@@ -1,9 +1,9 @@
 // Reads the protobuf wire format, for the requests that are too frequent for generated messages. It trusts nothing, and
 // allocates only for the bytes that it is asked for.
-import GRPCCore
+package import GRPCCore
 
 /// The fields of one message, in their order. Malformed bytes throw ``EtcdError/malformed``.
-struct WireReader {
+package struct WireReader {
     private enum WireType: UInt64 { case varint = 0, fixed64 = 1, delimited = 2, fixed32 = 5 }
 
     private let source: [UInt8]
@@ -12,7 +12,7 @@ struct WireReader {
     /// Of the field whose number was read last.
     private var type: WireType = .varint
 
-    init(_ message: [UInt8]) { self.init(message, 0..<message.count) }
+    package init(_ message: [UInt8]) { self.init(message, 0..<message.count) }
 
     private init(_ source: [UInt8], _ part: Range<Int>) {
         self.source = source
@@ -20,7 +20,7 @@ struct WireReader {
     }
 
     /// The number of the next field; nil at the end. The caller then reads or skips the field's value.
-    mutating func nextField() throws(RPCError) -> UInt64? {
+    package mutating func nextField() throws(RPCError) -> UInt64? {
         guard position < end else { return nil }
         let tag: UInt64 = try varint()
         guard let type = WireType(rawValue: tag & 7), tag >> 3 != 0, tag <= UInt32.max else {
@@ -30,7 +30,7 @@ struct WireReader {
         return tag >> 3
     }
 
-    mutating func integer() throws(RPCError) -> Int64 {
+    package mutating func integer() throws(RPCError) -> Int64 {
         guard type == .varint else { throw EtcdError.malformed }
         return Int64(bitPattern: try varint())
     }
@@ -44,14 +44,14 @@ struct WireReader {
         while packed.position < packed.end { body(try packed.integer()) }
     }
 
-    mutating func bytes() throws(RPCError) -> [UInt8] {
+    package mutating func bytes() throws(RPCError) -> [UInt8] {
         let part: Range<Int> = try delimited()
         return Array(source[part])
     }
 
     mutating func message() throws(RPCError) -> WireReader { WireReader(source, try delimited()) }
 
-    mutating func skip() throws(RPCError) {
+    package mutating func skip() throws(RPCError) {
         switch type {
         case .varint: _ = try varint()
         case .fixed64: _ = try advance(by: 8)

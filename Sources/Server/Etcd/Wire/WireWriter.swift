@@ -14,12 +14,12 @@ struct EtcdResponseHeader: Hashable, Sendable {
 }
 
 /// Appends fields to a message. Field numbers are 1 to 15, so that a tag is one byte.
-struct WireWriter {
-    private(set) var bytes: [UInt8] = []
+package struct WireWriter {
+    package private(set) var bytes: [UInt8] = []
 
-    init(capacity: Int = 0) { bytes.reserveCapacity(capacity) }
+    package init(capacity: Int = 0) { bytes.reserveCapacity(capacity) }
 
-    mutating func write(_ field: UInt8, number: UInt64) {
+    package mutating func write(_ field: UInt8, number: UInt64) {
         guard number != 0 else { return }
         bytes.append(field << 3)
         varint(number)

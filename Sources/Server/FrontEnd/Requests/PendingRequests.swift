@@ -7,7 +7,7 @@ import NIOPosix
 import Synchronization
 import Tracing
 
-/// The requests in flight of the HTTP and gRPC front ends, other than those for keys.
+/// The requests in flight of the HTTP and gRPC front ends, other than those for keys and record batches.
 package final class PendingRequests: Sendable {
     /// Requests in flight; one more is refused as unavailable.
     package static let requestsMax = 65_536

@@ -1,62 +1,201 @@
-// Hands admitted record batches to the broker, each with its deadline, metrics and span. Small batches that an event
-// loop reads in one pass reach the host together, whatever their partitions, so that they share writes and messages.
+// Hands admitted record batches to the broker, each with its deadline, metrics and span, and brings the results back to
+// their event loop. Small batches that a loop reads in one pass reach the host together, whatever their partitions. The
+// broker decompresses a compressed batch to check it, so that needs a task beside the loops.
 import Base
 package import Broker
 package import Cluster
-import NIOCore
-import NIOPosix
+package import NIOCore
+import Records
+import Synchronization
+package import Tracing
 
-/// The produce requests of one front end.
-package struct ProduceRequests: Sendable {
+/// One batch for one partition.
+package struct BatchRequest: Sendable {
+    package let bytes: [UInt8]
+    package let topic: String
+    package let partition: UInt32
+    fileprivate let acks: Acks
+    fileprivate let milliseconds: Int64
+
+    /// - Parameter milliseconds: the client's time limit; 0 for the server's.
+    package init(_ bytes: [UInt8], to topic: String, _ partition: UInt32, acks: Acks, milliseconds: UInt32) {
+        (self.bytes, self.topic, self.partition, self.acks) = (bytes, topic, partition, acks)
+        self.milliseconds =
+            milliseconds == 0
+            ? PendingRequests.defaultMilliseconds : min(Int64(milliseconds), PendingRequests.millisecondsMax)
+    }
+}
+
+/// The end of a ``BatchRequest``.
+package struct BatchAnswer {
+    package let result: Result<ProduceReceipt, RequestError>
+    /// Names a failed request in the node's log.
+    package let id: String?
+    /// The size of the batch.
+    package let byteCount: Int
+}
+
+/// Gets the answers to its batches, on its event loop and never inside the call that submits.
+package protocol ProduceClient: AnyObject {
+    func accept(_ answer: BatchAnswer, to tag: UInt64)
+}
+
+/// The batches of one connection or stream, which bounds their number and size.
+///
+/// Unchecked: other threads touch only constants and `results`. All else belongs to the event loop.
+package final class ProduceRequests: @unchecked Sendable {
+    /// What all connections of a front end share.
+    package struct Service: Sendable {
+        fileprivate let broker: any BrokerService
+        fileprivate let inbox: HostInbox?
+        fileprivate let metrics: OperationMetrics
+
+        /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
+        package init(broker: any BrokerService, inbox: HostInbox?, metrics: OperationMetrics) {
+            (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
+        }
+    }
+
+    private struct Open {
+        let client: any ProduceClient
+        let tag: UInt64
+        let byteCount: Int
+        let span: RecordedSpan?
+        let begun: UInt64
+        var deadline: UInt64 = .max
+    }
+
     /// A larger batch is left to the host's thread, so that the event loop can read the next one meanwhile.
     static let heldBytesMax: Int = 8 * 1024
+    /// The batches that the broker has at a time. One request of Kafka could otherwise fill the node's queues.
+    static let sentMax: Int = 4096
+    /// A larger batch that keeps no order is checked in a task. Each such task counts as at least this much.
+    static let largeBytes: Int = 64 * 1024
+    static let taskBytesMax: Int = 256 * 1024 * 1024
 
-    private let broker: any BrokerService
-    private let inbox: HostInbox?
-    private let pending: PendingRequests
-    private let metrics: OperationMetrics
+    private let service: Service
+    private let loop: any EventLoop
+    private let isOrdered: Bool
+    private let results: Mutex<[(number: UInt64, result: Result<ProduceReceipt, RequestError>)]> = Mutex([])
+    private var sent: SlotTable<Open> = SlotTable()
+    private var waiting: CircularBuffer<(batch: BatchRequest, open: Open)> = CircularBuffer(initialCapacity: 1)
+    /// A task hands batches over, and later ones must not overtake them.
+    private var hasTask: Bool = false
+    private var taskBytes: Int = 0
+    private var isSweepDue: Bool = false
 
-    /// - Parameter inbox: of the broker's host; with nil each batch goes alone.
-    package init(broker: any BrokerService, inbox: HostInbox?, pending: PendingRequests, metrics: OperationMetrics) {
-        self.broker = broker
-        self.inbox = inbox
-        self.pending = pending
-        self.metrics = metrics
+    /// - Parameter isOrdered: whether the broker must get the batches in the order in which they are submitted.
+    package init(_ service: Service, on loop: any EventLoop, isOrdered: Bool = true) {
+        (self.service, self.loop, self.isOrdered) = (service, loop, isOrdered)
     }
 
-    /// - Parameters:
-    ///   - milliseconds: the client's time limit; nil for the server's.
-    ///   - respond: called once, on any thread. `id` names a failed request in the node's log.
+    /// Whether further single calls must be refused. The batches of cancelled calls count, as nothing else bounds them.
+    package var isFull: Bool { sent.count >= Self.sentMax || taskBytes >= Self.taskBytesMax }
+
+    /// - Parameter trace: the span that the batch belongs to.
     package func submit(
-        _ batch: [UInt8], to topic: String, _ partition: UInt32, acks: Acks, milliseconds: UInt32?,
-        respond: @escaping @Sendable (Result<ProduceReceipt, RequestError>, _ id: String?) -> Void
+        _ batch: BatchRequest, from client: any ProduceClient, tag: UInt64, trace: InstrumentationContext? = nil
     ) {
-        let limit: Int64 = milliseconds.map(Int64.init) ?? PendingRequests.defaultMilliseconds
-        let (begun, bytes): (UInt64, Int) = (MonotonicClock.now(), batch.count)
-        let span: RecordedSpan? = metrics.startSpan()
-        span?.name(topic: topic, partition: partition)
-        let waiting = pending.begin(.write, within: limit) { [metrics] (result: Result<ProduceReceipt, RequestError>) in
-            let outcome: RequestOutcome = RequestOutcome(result)
-            metrics.record(since: begun, outcome)
-            span?.end(outcome)
-            metrics.count(received: bytes, sent: 0)
-            guard case .failure(let error) = result else { return respond(result, nil) }
-            respond(result, metrics.nameFailure(outcome, why: "\(error)"))
+        loop.assertInEventLoop()
+        let span = service.metrics.startSpan(below: trace)
+        span?.name(topic: batch.topic, partition: batch.partition)
+        let now = MonotonicClock.now()
+        let open = Open(
+            client: client, tag: tag, byteCount: batch.bytes.count, span: span, begun: now)
+        scheduleSweep()
+        let isCompressed = RecordBatchView.isCompressed(batch.bytes)
+        if !isOrdered, isCompressed || batch.bytes.count > Self.largeBytes {
+            return sendInOwnTask(batch, as: begin(batch, open, now: now))
         }
-        guard let waiting else { return }
-        if bytes <= Self.heldBytesMax { holdTurnUntilEndOfPass() }
-        // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
-        let patience: Int64 = min(limit - limit / 4, Int64(BrokerLimits.readyWaitMilliseconds))
-        broker.produce(topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: UInt32(patience))
-        {
-            waiting.resolve($0)
+        guard waiting.isEmpty, !hasTask, sent.count < Self.sentMax, !isCompressed else {
+            waiting.append((batch, open))
+            return sendWaiting()
+        }
+        if batch.bytes.count <= Self.heldBytesMax { service.inbox?.holdTurn(untilEndOfPassOn: loop) }
+        send(batch, as: begin(batch, open, now: now))
+    }
+
+    /// A batch's time runs from when the broker gets it.
+    private func begin(_ batch: BatchRequest, _ open: consuming Open, now: UInt64) -> UInt64 {
+        open.deadline = now + UInt64(batch.milliseconds) * 1_000_000
+        return sent.insert(open)
+    }
+
+    private func sendInOwnTask(_ batch: BatchRequest, as number: UInt64) {
+        let bytes = max(batch.bytes.count, Self.largeBytes)
+        taskBytes += bytes
+        Task.detached { [self] in
+            send(batch, as: number)
+            loop.execute { self.taskBytes -= bytes }
         }
     }
 
-    private func holdTurnUntilEndOfPass() {
-        guard let inbox, let loop: any EventLoop = MultiThreadedEventLoopGroup.currentEventLoop, inbox.holdTurn() else {
-            return
+    /// Waits for half of the capacity, so that one task sends many batches.
+    private func sendWaiting() {
+        guard !waiting.isEmpty, !hasTask, sent.count <= Self.sentMax / 2 else { return }
+        var due: [(batch: BatchRequest, number: UInt64)] = []
+        while sent.count < Self.sentMax, let (batch, open) = waiting.popFirst() {
+            due.append((batch, begin(batch, open, now: MonotonicClock.now())))
         }
-        loop.execute { inbox.releaseTurn() }
+        hasTask = true
+        Task.detached { [self, due] in
+            for (batch, number) in due { send(batch, as: number) }
+            loop.execute { [self] in
+                hasTask = false
+                sendWaiting()
+            }
+        }
+    }
+
+    /// On any thread.
+    private func send(_ batch: BatchRequest, as number: UInt64) {
+        // Stop waiting for a leader before the client's time-out, so that the client gets a definite "not written".
+        let wait = min(batch.milliseconds - batch.milliseconds / 4, Int64(BrokerLimits.readyWaitMilliseconds))
+        service.broker.produce(
+            topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
+            waitMilliseconds: UInt32(wait)
+        ) { [self] result in
+            let isFirst = results.withLock { results in
+                results.append((number, result))
+                return results.count == 1
+            }
+            if isFirst { loop.execute { self.collectResults() } }
+        }
+    }
+
+    private func collectResults() {
+        for (number, result) in results.withLock({ exchange(&$0, with: []) }) { answer(number, with: result) }
+        sendWaiting()
+    }
+
+    /// Does nothing if the batch has had its answer.
+    private func answer(_ number: UInt64, with result: Result<ProduceReceipt, RequestError>) {
+        guard let open = sent.remove(number) else { return }
+        let outcome = RequestOutcome(result)
+        service.metrics.record(since: open.begun, outcome)
+        service.metrics.count(received: open.byteCount, sent: 0)
+        open.span?.end(outcome)
+        var id: String?
+        if case .failure(let error) = result { id = service.metrics.nameFailure(outcome, why: "\(error)") }
+        open.client.accept(BatchAnswer(result: result, id: id, byteCount: open.byteCount), to: open.tag)
+    }
+
+    // MARK: Deadlines
+
+    private func scheduleSweep() {
+        guard !exchange(&isSweepDue, with: true) else { return }
+        loop.scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) { [self] in
+            isSweepDue = false
+            sweep(now: MonotonicClock.now())
+        }
+    }
+
+    /// Answers the batches whose time is over.
+    func sweep(now: UInt64) {
+        for number in sent.numbers(where: { $0.deadline <= now }) {
+            answer(number, with: .failure(PendingRequests.Kind.write.timeout))
+        }
+        sendWaiting()
+        if sent.count + waiting.count > 0 { scheduleSweep() }
     }
 }

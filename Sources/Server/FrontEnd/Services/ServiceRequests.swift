@@ -31,8 +31,6 @@ package struct ServiceRequests: Sendable {
     /// Throws unless the next operation of a stream may begin.
     package func admit(next operation: ServiceOperation, from caller: Caller) async throws {
         try await check(operation, caller)
-        // A batch over a rate is refused alone, and its stream goes on.
-        if case .produce = operation { return }
         try caller.admit()
     }
 

@@ -8,6 +8,7 @@ import Glibc
 enum CallRoute {
     case key(KeyMethod)
     case etcd(EtcdMethod)
+    case produce(ProduceMethod)
     /// grpc-swift, by the call's path.
     case service
 
@@ -18,6 +19,7 @@ enum CallRoute {
         let entries: [Entry] =
             KeyMethod.byPath.map { (Array($0.key.utf8), CallRoute.key($0.value)) }
             + EtcdMethod.byPath.map { (Array($0.key.utf8), CallRoute.etcd($0.value)) }
+            + ProduceMethod.allCases.map { (Array($0.path.utf8), CallRoute.produce($0)) }
         let longest: Int = entries.map { $0.path.count }.max() ?? 0
         return (0...longest).map { length in entries.filter { $0.path.count == length } }
     }()

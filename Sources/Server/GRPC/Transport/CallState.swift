@@ -10,9 +10,10 @@ struct CallState {
 
     /// It stays when the call has ended, and says whose count the stream's unsent bytes are in.
     private(set) var route: CallRoute = .service
-    /// At most one of the three is set. Each is taken when its call ends.
+    /// At most one of the four is set. Each is taken when its call ends.
     var key: KeyCall?
     var etcd: EtcdInput?
+    var produce: ProduceCall?
     var service: ServiceCall?
     private var serviceDeadline: Scheduled<Void>?
 
@@ -42,6 +43,8 @@ struct CallState {
     mutating func begin(_ call: KeyCall) { (route, key) = (.key(call.method), call) }
 
     mutating func begin(_ method: EtcdMethod, _ input: EtcdInput) { (route, etcd) = (.etcd(method), input) }
+
+    mutating func begin(_ method: ProduceMethod, _ call: ProduceCall) { (route, produce) = (.produce(method), call) }
 
     mutating func begin(_ call: ServiceCall) { service = call }
 

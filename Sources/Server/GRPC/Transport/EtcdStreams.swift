@@ -62,7 +62,6 @@ final class EtcdStreams {
     private var unaryLacksRoom: Bool = false
     private var cancelledCalls: Int = 0
     private var isResumeDue: Bool = false
-    private var isFlushDue: Bool = false
 
     init(_ connection: GRPCConnection, _ service: EtcdService) {
         self.connection = connection
@@ -249,10 +248,7 @@ extension EtcdStreams: EtcdTransport {
     }
 
     /// Writing can close streams, of which ``EtcdCalls`` must not be told inside its own call. So it follows that call.
-    func flush() {
-        guard !session.isRunning, !exchange(&isFlushDue, with: true) else { return }
-        connection.later { self.isFlushDue = false }
-    }
+    func flush() { connection.flushLater() }
 
     private func openStream(_ call: EtcdCallID) -> HTTP2Stream? {
         guard let stream: HTTP2Stream = session.streams[call], stream.call.etcd?.hasEnded != nil else { return nil }

@@ -1,5 +1,6 @@
 // Joins a socket to its ``HTTP2Session``, and gives each stream to what serves it. A stream is an entry in a table, not
-// a channel. ``KeyStreams`` and ``EtcdStreams`` answer on this event loop; all other calls become a ``ServiceCall``.
+// a channel. ``KeyStreams``, ``EtcdStreams`` and ``ProduceCall`` answer on this event loop; all other calls become
+// a ``ServiceCall``.
 //
 // The session reports from inside a read or a write. Frames can be queued there, but are written only afterwards.
 import EtcdFrontEnd
@@ -19,15 +20,19 @@ final class GRPCConnection: ChannelInboundHandler {
     private let gate: ConnectionGate
     private let keyMethods: KeyMethods
     private let etcdService: EtcdService?
+    private let produceMethods: ProduceMethods?
     private let start: (ServiceCall) -> Void
 
     private var context: ChannelHandlerContext?
     /// Each is made for its first call. They refer to this object until the channel is closed.
     private var keys: KeyStreams?
     private(set) var etcd: EtcdStreams?
+    /// Shared by the calls of `Produce`. Each `ProduceStream` has its own, so that it waits for no other.
+    private var singleBatches: ProduceRequests?
     private var control = ConnectionControl()
     private var timer: RepeatedTask?
     private var isFlushing: Bool = false
+    private var isFlushDue: Bool = false
     private var isClosing: Bool = false
     private var isDraining: Bool = false
     private var lastRead: NIODeadline = .distantPast
@@ -36,11 +41,11 @@ final class GRPCConnection: ChannelInboundHandler {
     /// - Parameter start: gives a call to its service.
     init(
         _ accepted: AcceptedConnection, gate: ConnectionGate, keys: KeyMethods, etcd: EtcdService? = nil,
-        on loop: any EventLoop, start: @escaping (ServiceCall) -> Void
+        produce: ProduceMethods? = nil, on loop: any EventLoop, start: @escaping (ServiceCall) -> Void
     ) {
         self.accepted = accepted
         self.gate = gate
-        (keyMethods, etcdService) = (keys, etcd)
+        (keyMethods, etcdService, produceMethods) = (keys, etcd, produce)
         self.loop = loop
         self.start = start
     }
@@ -87,7 +92,10 @@ extension GRPCConnection {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard event is ConnectionDrain else { return }
         isDraining = true
-        for stream in session.streams.values { stream.call.service?.cancel() }
+        for stream in session.streams.values {
+            stream.call.service?.cancel()
+            stream.call.produce?.drain()
+        }
         perform(control.beginEnding())
         etcd?.drain()
         flush()
@@ -122,6 +130,12 @@ extension GRPCConnection {
         }
     }
 
+    /// Lets what is queued until the loop's next task share one write.
+    func flushLater() {
+        guard !session.isRunning, !exchange(&isFlushDue, with: true) else { return }
+        later { self.isFlushDue = false }
+    }
+
     /// Runs the keepalive, and resets calls whose client takes too long to send one message, or to read.
     private func tick() {
         session.advance(seconds: ConnectionControl.tickSeconds)
@@ -131,6 +145,7 @@ extension GRPCConnection {
                 switch stream.call.route {
                 case .key: stream.call.key?.caller == nil ? nil : 0
                 case .etcd: etcd?.awaitedMessage(on: stream)
+                case .produce: stream.call.produce?.awaitedMessage
                 case .service: stream.call.service?.awaitedMessage
                 }
             if stream.call.isOverdue(awaited, now: loop.now) { reset(stream, .cancel) }
@@ -175,6 +190,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
                 if isDraining { etcd?.drain() }
             }
             etcd?.begin(method, EtcdHeaders(headers, call), on: stream)
+        case (.produce(let method), _): beginProduceCall(method, headers, call, on: stream)
         default:
             beginServiceCall(headers, on: stream)
             if let timeout = call.timeout { stream.call.cancelService(afterNanoseconds: timeout, on: loop) }
@@ -186,6 +202,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
             switch stream.call.route {
             case .key: try stream.call.key?.receive(bytes)
             case .etcd: try stream.call.etcd?.receive(bytes)
+            case .produce: try stream.call.produce?.receive(bytes)
             case .service: hold(try stream.call.service?.receive(bytes) ?? 0, for: stream)
             }
         } catch {
@@ -197,6 +214,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
         switch stream.call.route {
         case .key: keys?.advance(stream)
         case .etcd: etcd?.deliver(on: stream)
+        case .produce: stream.call.produce?.advance()
         case .service:
             guard !stream.isInputOpen else { return }
             do throws(RPCError) { try stream.call.service?.endInput() } catch { fail(stream, error) }
@@ -208,6 +226,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
         switch stream.call.route {
         case .key: keys?.noteSent(bytes)
         case .etcd: etcd?.noteSent(bytes, on: stream)
+        case .produce: stream.call.produce?.noteSent()
         case .service: stream.call.service?.noteSent(bytes: bytes)
         }
     }
@@ -222,7 +241,7 @@ extension GRPCConnection: HTTP2SessionDelegate {
         switch stream.call.route {
         case .key: keys?.noteClosed(stream)
         case .etcd: etcd?.noteClosed(stream)
-        case .service: break
+        case .produce, .service: break
         }
         endCall(of: stream)
         if stream.call.isStreaming { streamingCalls -= 1 }
@@ -231,6 +250,27 @@ extension GRPCConnection: HTTP2SessionDelegate {
 
     func pingReceived(_ data: UInt64, isAnswer: Bool) {
         perform(control.notePing(data, isAnswer: isAnswer, now: loop.now))
+    }
+
+    private func beginProduceCall(
+        _ method: ProduceMethod, _ headers: HeaderBlock, _ fields: CallHeaders, on stream: HTTP2Stream
+    ) {
+        guard let produceMethods else { return beginServiceCall(headers, on: stream) }
+        guard method == .single || admitStreamingCall(on: stream) else { return }
+        let batches =
+            (method == .single ? singleBatches : nil)
+            ?? ProduceRequests(produceMethods.batches, on: loop, isOrdered: method == .stream)
+        if method == .single { singleBatches = batches }
+        let call = ProduceCall(
+            method, on: stream, of: self, requests: produceMethods.requests, batches: batches,
+            trace: keyMethods.trace(in: headers))
+        stream.call.begin(method, call)
+        if let timeout = fields.timeout { call.end(afterNanoseconds: timeout) }
+        if isDraining { call.drain() }
+        if let caller = keyMethods.authenticator.knownCaller(fields.authorization, on: accepted) {
+            return call.resume(.success(caller))
+        }
+        identify(fields.authorization) { call.resume($0) }
     }
 
     /// Keeps streaming calls from taking the places of the others. Returns false if it has refused the call.
@@ -255,6 +295,18 @@ extension GRPCConnection: HTTP2SessionDelegate {
 // MARK: - For all kinds of calls
 
 extension GRPCConnection {
+    /// Checks credentials that are new on this connection, which needs a task. `then` runs on the event loop.
+    func identify(_ authorization: String?, then: @escaping (Result<Caller, AccessRefusal>) -> Void) {
+        let bound = NIOLoopBound((connection: self, then: then), eventLoop: loop)
+        Task { [authenticator = keyMethods.authenticator, accepted] in
+            let result = await authenticator.identify(authorization, on: accepted)
+            bound.eventLoop.execute {
+                bound.value.then(result)
+                bound.value.connection.flush()
+            }
+        }
+    }
+
     /// Sets a stream's part of the budget for unfinished messages. A message that arrives in one frame takes no lock.
     func hold(_ bytes: Int, for stream: HTTP2Stream) {
         let change: Int = stream.call.setUnfinishedBytes(bytes)
@@ -299,6 +351,7 @@ extension GRPCConnection {
         switch stream.call.route {
         case .key: keys?.endCall(of: stream)
         case .etcd: etcd?.endCall(of: stream)
+        case .produce: stream.call.produce.take()?.close()
         case .service: stream.call.closeService()
         }
     }
@@ -312,7 +365,7 @@ extension GRPCConnection {
         guard !GRPCRules.streamingPaths.contains(path) || admitStreamingCall(on: stream) else { return }
         let bytesMax: Int =
             path == GRPCServerSettings.peerPath && !gate.limitsMessages(of: accepted)
-            ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: GRPCServerSettings.bulkPaths.contains(path))
+            ? GRPCServerSettings.peerBytesMax : requestBytesMax(isBulk: false)
         let bound = NIOLoopBound(self, eventLoop: loop)
         let service = ServiceCall(path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted) {
             bound.eventLoop.execute { bound.value.sendOutput(of: id) }

@@ -22,10 +22,6 @@ enum GRPCServerSettings {
     /// On a secured node, a client's largest message to a method that carries no values or records. It holds an offset
     /// without metadata for each of a cluster's 10,000 partitions, with the longest topic names.
     static let controlBytesMax = 4 * 1024 * 1024
-    /// The methods that carry records.
-    static let bulkPaths: [String] = [
-        Strata_V1_LogBroker.Method.Produce.descriptor, Strata_V1_LogBroker.Method.ProduceStream.descriptor,
-    ].map { "/" + $0.fullyQualifiedMethod }
     /// The most concurrent calls on one connection; clients queue further calls. The limit must be announced. Otherwise
     /// clients assume none, and nothing bounds the streams of a connection.
     /// It is never raised later, because gRPC's C library would not start the calls that it has queued.

@@ -37,7 +37,8 @@ final class GRPCTransport: ServerTransport {
     ///   - others: the protocols that share the port.
     /// - Throws: `CommandError` with a sentence that names the address.
     init(
-        address: ListenAddress, keys: KeyMethods, etcd: EtcdService?, diagnostics: Diagnostics,
+        address: ListenAddress, keys: KeyMethods, etcd: EtcdService?, produce: ProduceMethods?,
+        diagnostics: Diagnostics,
         metrics: ConnectionMetrics, gate: ConnectionGate, others: [any SharedPortProtocol]
     ) async throws {
         let (open, calls) = (OpenConnections(), AsyncStream<ServiceCall>.makeStream())
@@ -55,7 +56,7 @@ final class GRPCTransport: ServerTransport {
                             return try other.serve(accepted, on: channel, executor: GRPCServerSettings.executor)
                         }
                         let connection = GRPCConnection(
-                            accepted, gate: gate, keys: keys, etcd: etcd, on: channel.eventLoop
+                            accepted, gate: gate, keys: keys, etcd: etcd, produce: produce, on: channel.eventLoop
                         ) { calls.continuation.yield($0) }
                         try pipeline.addHandler(connection)
                         keys.authenticator.admitByCertificate(accepted)

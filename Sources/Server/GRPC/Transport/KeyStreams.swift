@@ -39,11 +39,7 @@ final class KeyStreams {
         let isKnown: Bool = call.caller != nil
         stream.call.begin(call)
         guard !isKnown else { return }
-        let bound = NIOLoopBound(self, eventLoop: connection.loop)
-        Task { [authenticator = keys.authenticator, id = stream.id] in
-            let result = await authenticator.identify(authorization, on: accepted)
-            bound.eventLoop.execute { bound.value.identified(id, result) }
-        }
+        connection.identify(authorization) { [id = stream.id] in self.identified(id, $0) }
     }
 
     private func identified(_ id: Int32, _ result: Result<Caller, AccessRefusal>) {
@@ -54,7 +50,6 @@ final class KeyStreams {
             advance(stream)
         case .failure(let refusal): connection.fail(stream, RPCError(refusal))
         }
-        connection.flush()
     }
 
     /// Submits the call once its caller is known and its request has ended.

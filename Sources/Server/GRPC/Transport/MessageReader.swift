@@ -33,6 +33,11 @@ struct MessageReader {
         if let failure = read(bytes) { throw failure }
     }
 
+    /// For a method that takes one message.
+    func requireAtMostOne() throws(RPCError) {
+        if messageCount + (isInMessage ? 1 : 0) > 1 { throw Self.notOneMessage }
+    }
+
     mutating func next() -> [UInt8]? {
         guard let message = whole.popFirst() else { return nil }
         wholeBytes -= Self.prefixBytes + message.count
@@ -75,6 +80,9 @@ struct MessageReader {
 
     private static let compressed = RPCError(
         code: .internalError, message: "a message is marked as compressed; send it without compression")
+
+    static let notOneMessage: RPCError = RPCError(
+        code: .internalError, message: "this method takes exactly one message")
 
     static let cutShort = RPCError(code: .internalError, message: "the request ends in the middle of a message")
 

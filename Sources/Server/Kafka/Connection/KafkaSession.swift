@@ -24,11 +24,13 @@ final class KafkaSession: Sendable {
     let connection: AcceptedConnection
     /// Where the client has reached this node.
     let localAddress: ListenAddress?
-    let produceQueue: ProduceQueue = ProduceQueue()
+    let produceQueue: NIOLoopBound<ProduceQueue>
     private let origin: RequestOrigin
     private let state: Mutex<(caller: Caller?, exchange: Exchange)> = Mutex((nil, .notBegun))
 
-    init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?) {
+    init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?, on loop: any EventLoop)
+    {
+        produceQueue = NIOLoopBound(ProduceQueue(server.services, on: loop), eventLoop: loop)
         self.server = server
         self.connection = connection
         self.localAddress = localAddress?.ipAddress.map { ListenAddress(host: $0, port: localAddress?.port ?? 0) }

@@ -4,7 +4,7 @@ import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
-import Synchronization
+import NIOCore
 
 enum ProduceHandler {
     /// Where Kafka's record formats all have their version.
@@ -13,38 +13,27 @@ enum ProduceHandler {
     static func start(_ request: consuming ProduceRequest, _ context: KafkaContext, _ reply: KafkaReply<ProduceRequest>)
     {
         let request: ProduceRequest = request
-        let answer: ProduceAnswer = ProduceAnswer(request, reply)
+        let queue = context.session.produceQueue.value
+        guard let number = queue.begin(ProduceAnswer(request, reply, version: context.version)) else { return }
         let acks: Acks = request.acks == 0 ? Acks.none : request.acks == 1 ? Acks.leader : Acks.quorum
-        let milliseconds: UInt32? = request.timeoutMs > 0 ? UInt32(request.timeoutMs) : nil
-        let (broker, version): (any KafkaRecordService, Int16) = (context.services.broker, context.version)
         for (topicPlace, topic) in request.topics.enumerated() {
             let name: String = topic.name
             let failure: KafkaFailure? = refusal(of: request, to: name, context)
             let passing: RequestError? = failure.flatMap {
                 $0.code == .notEnoughReplicas ? .unavailable($0.message) : nil
             }
-            for (place, partition) in topic.partitions.enumerated() {
+            for (partitionPlace, partition) in topic.partitions.enumerated() {
+                let place = ProduceQueue.Place(request: number, topic: topicPlace, partition: partitionPlace)
                 if let lasting: KafkaFailure = (passing == nil ? failure : nil) ?? refusal(of: partition) {
-                    answer.set(.failure(lasting), at: topicPlace, place)
+                    queue.refuse(lasting, at: place)
                     continue
                 }
-                let number: UInt32 = UInt32(clamping: partition.index)
-                let batch: ProduceQueue.Batch = ProduceQueue.Batch(
-                    bytes: partition.records, topic: name, partition: number, acks: acks, milliseconds: milliseconds,
-                    refusal: passing, requests: context.services.batches
-                ) { result, id in
-                    let leadership: Leadership? = broker.leadership(topic: name, partition: number)
-                    let mapped: Result<ProduceReceipt, KafkaFailure> = result.mapError { error in
-                        let failure: KafkaFailure = KafkaFailure(
-                            producing: error, isLeader: leadership != nil, version: version)
-                        return id.map { KafkaFailure(failure.code, "\(failure.message) (request \($0))") } ?? failure
-                    }
-                    answer.set(mapped, logStartOffset: leadership?.logStartOffset, at: topicPlace, place)
-                }
-                context.produceQueue.add(batch)
+                let batch = BatchRequest(
+                    partition.records, to: name, UInt32(clamping: partition.index), acks: acks,
+                    milliseconds: UInt32(clamping: request.timeoutMs))
+                queue.add(ProduceQueue.Batch(request: batch, place: place, refusal: passing))
             }
         }
-        answer.finishPart()
     }
 
     private static func refusal(of request: ProduceRequest, to topic: String, _ context: KafkaContext) -> KafkaFailure?
@@ -81,15 +70,15 @@ enum ProduceHandler {
     }
 }
 
-/// Collects the results of one request from any thread, and sends the response after the last.
-private final class ProduceAnswer: Sendable {
-    private let state: Mutex<(response: ProduceResponse, missing: Int)>
+/// Collects the results of one request.
+struct ProduceAnswer {
+    private var response: ProduceResponse = ProduceResponse()
+    private var missing: Int
     private let wantsResponse: Bool
+    private let version: Int16
     private let reply: KafkaReply<ProduceRequest>
 
-    /// Waits for each partition, and for one ``finishPart()``, so that a request without partitions is answered too.
-    init(_ request: ProduceRequest, _ reply: KafkaReply<ProduceRequest>) {
-        var response: ProduceResponse = ProduceResponse()
+    fileprivate init(_ request: ProduceRequest, _ reply: KafkaReply<ProduceRequest>, version: Int16) {
         response.topics = request.topics.map { asked in
             var topic: ProduceResponse.Topic = ProduceResponse.Topic()
             topic.name = asked.name
@@ -100,31 +89,42 @@ private final class ProduceAnswer: Sendable {
             }
             return topic
         }
-        state = Mutex((response, request.topics.reduce(1) { $0 + $1.partitions.count }))
-        wantsResponse = request.acks != 0
-        self.reply = reply
+        missing = request.topics.reduce(0) { $0 + $1.partitions.count }
+        (wantsResponse, self.version, self.reply) = (request.acks != 0, version, reply)
     }
 
-    func set(_ result: Result<ProduceReceipt, KafkaFailure>, logStartOffset: UInt64? = nil, at topic: Int, _ place: Int)
-    {
-        state.withLock { state in
-            var partition: ProduceResponse.Partition = state.response.topics[topic].partitions[place]
-            partition.logStartOffset = logStartOffset.map { Int64(clamping: $0) } ?? -1
-            switch result {
-            case .success(let receipt): partition.baseOffset = Int64(clamping: receipt.baseOffset)
-            case .failure(let failure): (partition.errorCode, partition.errorMessage) = (failure.code, failure.message)
-            }
-            state.response.topics[topic].partitions[place] = partition
+    var isComplete: Bool { missing == 0 }
+
+    /// - Parameter id: names a failed request in the node's log.
+    mutating func set(
+        _ result: Result<ProduceReceipt, RequestError>, id: String?, at place: ProduceQueue.Place,
+        from broker: any KafkaRecordService
+    ) {
+        let leadership = broker.leadership(
+            topic: response.topics[place.topic].name, partition: UInt32(clamping: self[place].index))
+        self[place].logStartOffset = leadership.map { Int64(clamping: $0.logStartOffset) } ?? -1
+        switch result {
+        case .success(let receipt):
+            self[place].baseOffset = Int64(clamping: receipt.baseOffset)
+            missing -= 1
+        case .failure(let error):
+            let failure = KafkaFailure(producing: error, isLeader: leadership != nil, version: version)
+            refuse(id.map { KafkaFailure(failure.code, "\(failure.message) (request \($0))") } ?? failure, at: place)
         }
-        finishPart()
     }
 
-    func finishPart() {
-        let response: ProduceResponse? = state.withLock { state in
-            state.missing -= 1
-            return state.missing == 0 ? state.response : nil
-        }
-        guard let response else { return }
+    mutating func refuse(_ failure: KafkaFailure, at place: ProduceQueue.Place) {
+        self[place].errorCode = failure.code
+        self[place].errorMessage = failure.message
+        missing -= 1
+    }
+
+    private subscript(place: ProduceQueue.Place) -> ProduceResponse.Partition {
+        get { response.topics[place.topic].partitions[place.partition] }
+        set { response.topics[place.topic].partitions[place.partition] = newValue }
+    }
+
+    func send() {
         if wantsResponse { return reply.send(response) }
         // Only a closed connection tells such a producer to look for another leader.
         for topic in response.topics {
