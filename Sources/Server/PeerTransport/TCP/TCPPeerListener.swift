@@ -129,9 +129,9 @@ final class PeerFrameReceiver: ChannelInboundHandler {
                 connection.note()
                 events.append(.received(from: connection.peer, messages: frame))
             }
-            deliver(events)
+            deliver(events, on: context.eventLoop)
         } catch {
-            deliver(events)
+            deliver(events, on: context.eventLoop)
             // Framing errors name different lengths; rate-limit them as one reason.
             let kind = (error as? Refusal)?.description ?? "framing"
             if refused.isWorthALine("\(accepted?.host ?? "?") \(kind)", kind, now: MonotonicClock.now()) {
@@ -144,8 +144,10 @@ final class PeerFrameReceiver: ChannelInboundHandler {
         }
     }
 
-    private func deliver(_ events: [HostEvent]) {
-        if let connection, !events.isEmpty { inbox.deliver(events, lane: connection.lane) }
+    private func deliver(_ events: [HostEvent], on loop: any EventLoop) {
+        guard let connection, !events.isEmpty else { return }
+        if events.contains(where: { $0.rousesHost }) { inbox.holdTurn(untilEndOfPassOn: loop) }
+        inbox.deliver(events, lane: connection.lane)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
