@@ -52,14 +52,16 @@ package final class PeerArrivals: Sendable {
     /// Registers the connection of an admitted peer. `close` is called at most once, on any thread, when a newer
     /// connection replaces this one.
     package func begin(
-        from peer: NodeID, run: NodeRun? = nil, lane: PeerLane, close: @escaping @Sendable () -> Void
+        from peer: NodeID, run: NodeRun? = nil, lane: PeerLane, now: UInt64 = MonotonicClock.now(),
+        close: @escaping @Sendable () -> Void
     ) -> IncomingConnection {
         let number = state.withLock { state in
             state.lastNumber += 1
             return state.lastNumber
         }
         return IncomingConnection(
-            peer: peer, run: run, lane: lane, number: number, counter: counter(of: peer), arrivals: self, close: close)
+            peer: peer, run: run, lane: lane, number: number, begunAt: now, counter: counter(of: peer), arrivals: self,
+            close: close)
     }
 
     fileprivate func promote(_ connection: IncomingConnection) {
@@ -76,7 +78,9 @@ package final class PeerArrivals: Sendable {
             let key = Key(peer: connection.peer, lane: connection.lane)
             guard state.current[key] === connection else { return false }
             state.current[key] = nil
-            return true
+            // A newer link may not have used this lane yet. A report would make leaders resend what is in flight.
+            guard let control = state.current[Key(peer: connection.peer, lane: .control)] else { return true }
+            return control.begunAt < connection.heardAt.load(ordering: .relaxed) + Self.aliveNanoseconds
         }
     }
 }
@@ -88,13 +92,14 @@ package final class IncomingConnection: Sendable {
     fileprivate let run: NodeRun?
     fileprivate let heardAt = Atomic<UInt64>(0)
     fileprivate let number: UInt64
+    fileprivate let begunAt: UInt64
     private let counter: PeerArrivals.Counter
     private let arrivals: PeerArrivals
     fileprivate let close: @Sendable () -> Void
     private let hasCarried = Atomic<Bool>(false)
 
     fileprivate init(
-        peer: NodeID, run: NodeRun?, lane: PeerLane, number: UInt64, counter: PeerArrivals.Counter,
+        peer: NodeID, run: NodeRun?, lane: PeerLane, number: UInt64, begunAt: UInt64, counter: PeerArrivals.Counter,
         arrivals: PeerArrivals,
         close: @escaping @Sendable () -> Void
     ) {
@@ -102,6 +107,7 @@ package final class IncomingConnection: Sendable {
         self.run = run
         self.lane = lane
         self.number = number
+        self.begunAt = begunAt
         self.counter = counter
         self.arrivals = arrivals
         self.close = close
@@ -117,6 +123,6 @@ package final class IncomingConnection: Sendable {
     }
 
     /// Records that the connection has ended.
-    /// - Returns: whether to report a disconnect: the connection was the current one and had carried a message.
+    /// - Returns: whether to report a disconnect: the connection had carried a message, and no newer link has.
     package func end() -> Bool { arrivals.end(self) }
 }
