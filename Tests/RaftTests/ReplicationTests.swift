@@ -404,6 +404,33 @@ import Testing
         #expect(solo.drain().messages.of(.append, to: 2).map { $0.entries.count } == [1])
     }
 
+    /// After a cut, a connection that the leader has closed still delivers its probe. No new one exists yet.
+    @Test(arguments: [false, true])
+    func theAnswerToAProbeOfALostConnectionSendsNoEntries(rejects: Bool) throws {
+        var solo = Solo(terms: [1, 1])
+        solo.lead()
+        func probe() throws -> Message {
+            solo.tick(5)
+            solo.complete()
+            solo.receive(.heartbeatResponse, from: 2, term: 2)
+            return try #require(solo.complete().messages.of(.append, to: 2).first)
+        }
+        func bytesSent(answering probe: Message) -> Int {
+            solo.receive(.appendResponse, from: 2, term: 2) { answer in
+                answer.context = probe.context
+                answer.index = probe.index + LogIndex(rejects ? 0 : probe.entries.count)
+                if rejects { (answer.reject, answer.rejectHint, answer.logTerm) = (true, 1, 1) }
+            }
+            return solo.complete().messages.of(.append, to: 2).flatMap(\.entries).reduce(0) { $0 + Int($1.byteCount) }
+        }
+        let lost = try probe()
+        try solo.propose(count: 10, bytes: 10_000)
+        solo.complete()
+        solo.step(.unreachable(NodeID(2)))
+        #expect(bytesSent(answering: lost) == 0)
+        #expect(bytesSent(answering: try probe()) >= 100_000)
+    }
+
     @Test func pendingEntriesAreSentWhenAvailable() {
         var solo = Solo(terms: [1, 1, 1])
         solo.lead()

@@ -68,7 +68,7 @@ package struct Progress: Hashable, Sendable {
     var isWaiting = false
     /// Whether a heartbeat response may trigger a resend. Each heartbeat round and each state change allows one.
     var mayResend = true
-    /// How often `next` was set back, from 1 in each leadership; its lower bits travel in the appends.
+    /// Rises when `next` is set back or a probe is lost, from 1 in each leadership; its lower bits travel in appends.
     private var attempt: UInt64 = 1
     /// The log reader is fetching the entries that this member needs.
     var awaitsEntries = false
@@ -131,6 +131,16 @@ package struct Progress: Hashable, Sendable {
     mutating func becomeProbe() {
         become(.probe, next: match + 1)
         attempt += 1
+    }
+
+    /// Ends the attempt, also that of a probe. A closed connection may still deliver the probe, and the answer comes on
+    /// the member's own connection. So it does not show that entries would arrive.
+    mutating func noteUnreachable() {
+        switch state {
+        case .replicate: becomeProbe()
+        case .probe: attempt += 1
+        case .snapshot: break
+        }
     }
 
     mutating func becomeReplicate() {

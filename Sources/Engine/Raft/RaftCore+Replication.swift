@@ -241,8 +241,8 @@ extension RaftCore {
     }
 
     mutating func unreachable(_ peer: NodeID) {
-        guard role == .leader, let slot = slot(of: peer), progress[slot].state == .replicate else { return }
-        progress[slot].becomeProbe()
+        guard role == .leader, let slot = slot(of: peer) else { return }
+        progress[slot].noteUnreachable()
     }
 
     mutating func snapshotFinished(_ peer: NodeID, _ index: LogIndex) {
