@@ -150,7 +150,11 @@ def flags(repository):
         if program in PROGRAMS:
             command, rest = resolve(repository.command(program), words)
             has_placeholder = bool(rest) and not rest[0].startswith("-")
-            uses.append((file, number, " ".join(rest), flags_of(command, has_placeholder), command["commandName"]))
+            known = flags_of(command, has_placeholder)
+            if words[:2] == ["compare", "run"]:
+                # It hands these on, so its own help does not list them.
+                known |= flags_of(resolve(repository.command(program), ["run"])[0])
+            uses.append((file, number, " ".join(rest), known, command["commandName"]))
         else:
             # Scripts pass flags on to the programs.
             uses.append((file, number, " ".join(words), anywhere, "any program or script"))
