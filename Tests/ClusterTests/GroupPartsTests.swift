@@ -170,15 +170,21 @@ import Testing
         return batch
     }
 
+    private func drained(_ log: LogPipeline) -> [StorageRequest] {
+        var requests: [StorageRequest] = []
+        log.drainRequests(into: &requests)
+        return requests
+    }
+
     @Test func messagesWaitForEverythingThatWasGivenBefore() throws {
         let log = try pipeline()
         expectTrue(log.hold([Self.vote]).count == 1, "nothing is under way")
         log.append(frames(1...2))
         expectTrue(log.hold([Self.vote]).isEmpty)
-        let first = log.drainRequests()
+        let first = drained(log)
         expectTrue(log.hold([Self.vote]).isEmpty && log.isWriting)
         log.append(frames(3...3))
-        let second = log.drainRequests()
+        let second = drained(log)
         expectTrue((first + second).map(\.sequence) == [1, 2])
         // The first message travels with its storage request. The second arrived after that request was submitted.
         expectTrue((first + second).map(\.answers.count) == [1, 0])
@@ -192,7 +198,7 @@ import Testing
         expectTrue(log.nextOffset == 40)
         log.truncate(from: 3, offset: 20)
         log.append(frames(3...3, term: 2))
-        let requests = log.drainRequests()
+        let requests = drained(log)
         expectTrue(requests.map(\.truncateFrom) == [nil, 3])
         expectTrue(log.nextOffset == 30 && log.entry(at: 3)?.term == 2 && log.entry(at: 4) == nil)
         for request in requests { expectTrue(request.perform().failure == nil) }

@@ -70,7 +70,7 @@ final class StorageThread: @unchecked Sendable {
     private func perform(_ runs: [StorageTurn.Run]) {
         let start = MonotonicClock.now()
         // Replacing a store may take long, and must not count as a stuck disk.
-        if !runs.contains(where: \.isInstall) { busySinceOrZero.store(start, ordering: .relaxed) }
+        if !runs.contains(where: { $0.isInstall }) { busySinceOrZero.store(start, ordering: .relaxed) }
         var receipts = StorageTurn.performTogether(runs)
         busySinceOrZero.store(0, ordering: .relaxed)
         let taken = MonotonicClock.now() - start

@@ -98,6 +98,9 @@ final class Group {
     /// By address, because reading the property would copy all its arrays.
     private static func isEmpty(_ ready: inout Ready) -> Bool { ready.isEmpty }
 
+    /// Asks the core by address, for the same reason.
+    private func ask<Answer>(_ question: (inout RaftCore) -> Answer) -> Answer { question(&core) }
+
     private var isIdlePartition: Bool {
         id >= .firstPartition && proposals.isEmpty && reads.isEmpty && waiters.isEmpty
             && applier.applied >= applier.committed && !log.hasPendingRead
@@ -106,7 +109,8 @@ final class Group {
     /// Lets the next ticks pass a partition over that has nothing to do at them. With hundreds of partitions, each
     /// visit misses the processor's caches.
     func planTicks() {
-        slot.noteQuiet(ticks: isIdlePartition && writes.isEmpty && !log.isReadingPaused ? core.quietTicks : 0)
+        let isQuiet = isIdlePartition && writes.isEmpty && !log.isReadingPaused
+        slot.noteQuiet(ticks: isQuiet ? ask { $0.quietTicks } : 0)
     }
 
     /// Gives the core the ticks that passed the group over. Call it before any other input.
@@ -195,7 +199,7 @@ final class Group {
 
     func evict() {
         guard log.memoryBytes > LogTail.spareBytes else { return }
-        log.evict(applied: applier.applied, replicated: core.replicatedIndex, keeping: context.schedule.tailBytes)
+        log.evict(applied: applier.applied, replicated: ask { $0.replicatedIndex }, keeping: context.schedule.tailBytes)
     }
 
     // MARK: what others see
@@ -236,8 +240,8 @@ final class Group {
     func expectReceipts() {
         guard log.isWriting else { return }
         log.expectReceipts(
-            isAwaited: !proposals.isEmpty || applier.committed > core.durableIndex || core.awaitsOwnDisk
-                || !core.configurationEntries.isEmpty || core.hardState.isRecovering)
+            isAwaited: !proposals.isEmpty || applier.committed > core.durableIndex
+                || ask { $0.awaitsOwnDisk || !$0.configurationEntries.isEmpty || $0.hardState.isRecovering })
     }
 
     /// Whether a log write, an apply task or a snapshot task is running. Log reads don't count.
@@ -266,13 +270,13 @@ extension Group {
 
     /// Whether a message without entries must not overtake those that carry some.
     private func mustStayBehindEntries(_ message: Message) -> Bool {
-        var isAhead: Bool { message.index > core.matchIndex(of: message.to) ?? 0 }
+        var isAhead: Bool { message.index > ask { $0.matchIndex(of: message.to) } ?? 0 }
         switch message.kind {
         // A member obeys TimeoutNow only if it already has the log end that the message names.
         case .timeoutNow: return isAhead
         // The follower rejects an append or probe that overtakes entries still in transit, and the leader would then
         // resend those entries.
-        case .append: return isAhead || core.isProbing(message.to)
+        case .append: return isAhead || ask { $0.isProbing(message.to) }
         default: return false
         }
     }
@@ -287,7 +291,7 @@ extension Group {
         guard let first = frames.headers.first else { return nil }
         // The core skips entries that are committed here, and the preceding entry may be trimmed.
         let isBehind = append.index < core.commitIndex
-        guard isBehind || core.term(at: append.index) == append.logTerm else { return nil }
+        guard isBehind || ask({ $0.term(at: append.index) }) == append.logTerm else { return nil }
         // Entries before those in memory are applied, so every leader has the same.
         var place = max(first.index, min(log.firstInMemory ?? .max, core.lastIndex + 1))
         if isBehind { place = max(place, core.commitIndex + 1) }

@@ -43,7 +43,9 @@ extension ClusterHost {
         guard failure == nil else { return }
         for group in unsealed {
             group.log.seal(.end)
-            for request in group.log.drainRequests() { environment.submit(request) }
+            var requests: [StorageRequest] = []
+            group.log.drainRequests(into: &requests)
+            for request in requests { environment.submit(request) }
         }
         unsealed = []
     }

@@ -58,7 +58,7 @@ extension ClusterHost {
         var requests: [StorageRequest] = []
         for group in turn where group.log.hasRequests {
             if requests.isEmpty { requests.reserveCapacity(turn.count) }
-            requests += group.log.drainRequests()
+            group.log.drainRequests(into: &requests)
         }
         if !requests.isEmpty { environment.submit(together: requests) }
         outbox.flush()

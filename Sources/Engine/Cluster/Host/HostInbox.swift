@@ -163,7 +163,7 @@ public final class HostInbox: Sendable {
     /// Queues an event. Proposals, reads and requests fail at once if the host is closed; proposals also fail if too
     /// many are waiting.
     public func post(_ event: HostEvent, lane: PeerLane = .bulk) {
-        if let event = admit(event) { enqueue(CollectionOfOne(event), lane: lane, rouse: wake) }
+        if let event = admit(event) { enqueue([event], lane: lane, rouse: wake) }
     }
 
     /// Queues proposals of one group together, so that one turn, within its byte limit, can join them in one entry.
@@ -175,8 +175,10 @@ public final class HostInbox: Sendable {
     ///
     /// Any completion may run inside the call. So the caller must hold no lock, and must not run at low priority.
     package func deliver(_ events: [HostEvent], lane: PeerLane = .bulk) {
-        let isLarge: Bool = events.reduce(0) { $0 + $1.byteCount } > Self.deliveredBytesMax
-        enqueue(events.compactMap(admit), lane: lane, rouse: isLarge ? wake : takeTurn)
+        // By place: a copy of an event counts several references.
+        let isLarge: Bool = events.indices.reduce(0) { $0 + events[$1].byteCount } > Self.deliveredBytesMax
+        let hasProposals: Bool = events.indices.contains { if case .propose = events[$0] { true } else { false } }
+        enqueue(hasProposals ? events.compactMap(admit) : events, lane: lane, rouse: isLarge ? wake : takeTurn)
     }
 
     /// Lets an idle host sleep on while the caller posts several events.
@@ -199,17 +201,17 @@ public final class HostInbox: Sendable {
 
     private static let tooManyWrites = RequestError.unavailable("too many writes are waiting on this node; slow down")
 
-    private func enqueue(_ events: some Collection<HostEvent> & Sendable, lane: PeerLane, rouse: () -> Void) {
+    private func enqueue(_ events: [HostEvent], lane: PeerLane, rouse: () -> Void) {
         let mustWake: Bool? = content.withLock { content in
             if content.closed { return nil }
             if lane == .control {
-                content.control.append(contentsOf: events)
+                if content.control.isEmpty { content.control = events } else { content.control += events }
             } else {
-                content.bulk.append(contentsOf: events)
+                if content.bulk.isEmpty { content.bulk = events } else { content.bulk += events }
             }
             // Decide under the lock: a host going to sleep either sees the event or has already said whether to wake
             // it.
-            guard !content.awake, events.contains(where: { $0.rousesHost }) else { return false }
+            guard !content.awake, events.indices.contains(where: { events[$0].rousesHost }) else { return false }
             content.awake = true
             return true
         }

@@ -200,7 +200,11 @@ final class LogPipeline: LogReader {
     }
 
     private func finishRequest() {
-        guard var request = request.take() else { return }
+        if let request = closeRequest() { finished.append(request) }
+    }
+
+    private func closeRequest() -> StorageRequest? {
+        guard var request = request.take() else { return nil }
         sequence += 1
         request.sequence = sequence
         release.sequence = sequence
@@ -211,19 +215,17 @@ final class LogPipeline: LogReader {
             isShared = file.journal?.isReady == true && request.appendBytes ?? .max <= LogJournal.appendBytesMax
         }
         request.isShared = isShared
-        finished.append(request)
-        awaiting.append(release)
-        release = StorageRelease()
+        awaiting.append(exchange(&release, with: StorageRelease()))
+        return request
     }
 
-    /// Whether ``drainRequests()`` has something.
+    /// Whether ``drainRequests(into:)`` has something.
     var hasRequests: Bool { request != nil || !finished.isEmpty }
 
-    /// The requests for storage, in the order in which they must be carried out.
-    func drainRequests() -> [StorageRequest] {
-        finishRequest()
-        defer { finished = [] }
-        return finished
+    /// Adds the requests for storage, in the order in which they must be carried out.
+    func drainRequests(into requests: inout [StorageRequest]) {
+        if !finished.isEmpty { requests += exchange(&finished, with: []) }
+        if let request = closeRequest() { requests.append(request) }
     }
 
     /// Drops the unsubmitted requests when the group closes.

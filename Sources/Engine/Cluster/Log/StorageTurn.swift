@@ -13,6 +13,7 @@ public struct StorageTurn {
 
     /// Arranges requests that were queued in this order.
     public init(_ requests: [StorageRequest]) {
+        // No key paths in this file: on a run, the runtime interprets them.
         // The usual case when few clients write.
         if requests.count <= 1 {
             batches = requests.isEmpty ? [] : [[requests]]
@@ -48,7 +49,7 @@ public struct StorageTurn {
             batches[batch].append(run)
         }
         // Votes go first: nobody can write to a group without a leader.
-        self.batches = batches.map { $0.filter(\.storesHardState) + $0.filter { !$0.storesHardState } }
+        self.batches = batches.map { $0.filter { $0.storesHardState } + $0.filter { !$0.storesHardState } }
     }
 
     /// Divides the batches into passes. A log writer performs each with ``performTogether(_:)``, then reports it.
@@ -64,7 +65,7 @@ public struct StorageTurn {
             }
             let journal = batch[0][0].log.journal
             let isReady = journal?.isReady == true
-            if isReady, batch.allSatisfy(\.isSmallAppend) {
+            if isReady, batch.allSatisfy({ $0.isSmallAppend }) {
                 passes.append(batch)
                 continue
             }
@@ -92,7 +93,7 @@ public struct StorageTurn {
     /// Performs one batch, appending all groups' entries together. Call it on a thread that may block.
     /// - Returns: the receipts in the order of the runs.
     public static func performTogether(_ batch: [Run]) -> [StorageReceipt] {
-        if batch.count > 1, batch.contains(where: \.storesHardState) {
+        if batch.count > 1, batch.contains(where: { $0.storesHardState }) {
             // A thousand groups may vote at once.
             let states = batch.compactMap { $0[0].hardStateToStore(with: $0.dropFirst()) }
             if states.count > 1 { HardStateFile.store(together: states, on: batch[0][0].log) }

@@ -104,21 +104,17 @@ enum PeerCodec {
     ) {
         // Room for a few messages, which spares the array its first six doublings.
         if writer.bytes.isEmpty { writer.bytes.reserveCapacity(2048) }
-        let start = writer.reserveLength()
-        writer.write(Tag.raft.rawValue)
-        writer.write(message.kind.rawValue)
-        writer.write(UInt8((message.reject ? 1 : 0) | (message.force ? 2 : 0)))
-        writer.write(UInt8(0))
-        writer.write(group.rawValue)
-        writer.write(message.from.rawValue)
-        writer.write(message.to.rawValue)
-        writer.write(message.term)
-        writer.write(message.index)
-        writer.write(message.logTerm)
-        writer.write(message.commit)
-        writer.write(message.rejectHint)
-        writer.write(message.context)
-        writer.fillLength(from: start, adding: frameBytes)
+        let flags: UInt64 = (message.reject ? 1 : 0) | (message.force ? 2 : 0)
+        // The first word holds the length, and a byte each for the tag, the kind, the flags and nothing.
+        let kind = UInt64(Tag.raft.rawValue) | UInt64(message.kind.rawValue) << 8 | flags << 16
+        var words: InlineArray<10, UInt64> = [
+            UInt64(UInt32(10 * 8 - 4 + frameBytes)) | kind << 32, group.rawValue, message.from.rawValue,
+            message.to.rawValue, message.term, message.index, message.logTerm, message.commit, message.rejectHint,
+            message.context,
+        ]
+        for place in words.indices { words[place] = words[place].littleEndian }
+        // Unsafe: the bytes are copied during the call. One append costs a fraction of thirteen.
+        withUnsafeBytes(of: &words) { writer.bytes.append(contentsOf: $0) }
     }
 
     static func encode(_ forward: ForwardedProposal, into writer: inout ByteWriter) {
