@@ -9,9 +9,11 @@ import NIOCore
 
 /// The confirmed reads of one event loop.
 final class ConfirmedReads {
-    /// Tasks that one event loop has with the readers, and the keys and the bytes of values at which a task ends.
+    /// Tasks that one event loop has with the readers, and the keys and the bytes of values at which a task ends. Keys
+    /// wait in batches, and a task takes its share of those.
     static let diskTasksMax = 2
-    static let diskTaskKeysMax = 32
+    static let diskBatchKeysMax: Int = 32
+    static let diskTaskKeysMax = 128
     static let diskTaskBytesMax = 1024 * 1024
     /// The transactions and ranges of one connection that are with the readers.
     static let evaluationsMax: Int = 2
@@ -48,7 +50,7 @@ final class ConfirmedReads {
             return
         }
         // A batch whose reads have all expired is no longer watched.
-        if forDisk.last.map({ $0.isDone || $0.count >= Self.diskTaskKeysMax }) ?? true {
+        if forDisk.last.map({ $0.isDone || $0.count >= Self.diskBatchKeysMax }) ?? true {
             forDisk.append(open.beginBatch())
         }
         forDisk.last?.append(read, key: key)
@@ -85,13 +87,16 @@ final class ConfirmedReads {
     // MARK: The disk
 
     private func startDiskTasks() {
-        while diskTasks < Self.diskTasksMax, let waiting = forDisk.popFirst() {
+        while diskTasks < Self.diskTasksMax, !forDisk.isEmpty {
             let batch = open.beginBatch()
             var keys: [[UInt8]] = []
-            waiting.drain { _, read, key in
-                guard findsRoom(read, key: key) else { return }
-                batch.append(read, key: key)
-                keys.append(Array(key))
+            let share = (forDisk.count + Self.diskTasksMax - 1) / Self.diskTasksMax
+            for _ in 0..<min(share, Self.diskTaskKeysMax / Self.diskBatchKeysMax) {
+                forDisk.popFirst()?.drain { _, read, key in
+                    guard findsRoom(read, key: key) else { return }
+                    batch.append(read, key: key)
+                    keys.append(Array(key))
+                }
             }
             guard !keys.isEmpty else { continue }
             diskTasks += 1
