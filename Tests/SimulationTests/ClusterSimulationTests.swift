@@ -46,7 +46,7 @@ private func number(_ bytes: [UInt8]) -> UInt64 {
 
     /// Runs one seed and returns the hash of everything that happened.
     private func run(seed: UInt64) throws -> UInt64 {
-        let cluster = try SimulatedCluster(seed: seed)
+        let cluster = try SimulatedCluster(seed: seed, isShortOfProcessors: seed % 3 == 2)
         let world = cluster.world
         #expect(world.run(for: 5_000_000_000, until: { cluster.leader != nil }), "seed \(seed): no leader")
         let oracles = (0..<8).map { KeyOracle($0) }

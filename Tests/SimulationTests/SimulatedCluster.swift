@@ -32,6 +32,7 @@ final class SimulatedCluster {
     var syncTime: UInt64 = 0
     /// Nodes that can neither send nor receive.
     var isolated: [NodeID] = []
+    let isShortOfProcessors: Bool
     private(set) var bytesSent = 0
 
     /// How far the date, by which records age, is ahead of the simulated time.
@@ -50,10 +51,11 @@ final class SimulatedCluster {
     init(
         seed: UInt64, size: Int = 3, leaseReads: Bool = false, snapshots: SnapshotSettings? = nil,
         featureLevel: UInt32 = FeatureLevel.supported, partitionsMax: Int? = nil, runsKeyUpkeep: Bool = false,
-        diskBytes: [Int] = [], history: Bool? = nil
+        diskBytes: [Int] = [], history: Bool? = nil, isShortOfProcessors: Bool = false
     ) throws {
         self.runsKeyUpkeep = runsKeyUpkeep
         self.history = history
+        self.isShortOfProcessors = isShortOfProcessors
         self.partitionsMax = partitionsMax
         self.featureLevel = featureLevel
         self.leaseReads = leaseReads

@@ -134,6 +134,7 @@ final class SimulatedNode: HostEnvironment {
         wakeFlag = flag
         let inbox = HostInbox(diagnostics: Diagnostics { [reports] in reports.add($0, $1()) }) { flag.set() }
         self.inbox = inbox
+        if cluster.isShortOfProcessors { inbox.shortOfProcessorsUntil.store(.max, ordering: .relaxed) }
         executor = SimulatedExecutor()
         storageQueue = []
         storageUnderWay = []

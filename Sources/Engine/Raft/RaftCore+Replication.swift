@@ -258,6 +258,24 @@ extension RaftCore {
         return progress.indices.reduce(lastIndex) { min($0, progress[$1].match) }
     }
 
+    /// Whether the next commit can do without a member: this leader and the voters that come before the member are a
+    /// majority, and none of them is behind it. Voters count upwards from the leader's id and wrap around, so that the
+    /// leaders of different nodes do without different members.
+    package func isSpare(_ member: NodeID) -> Bool {
+        guard role == .leader, transferTarget == nil, configurationEntries.isEmpty, !configuration.isJoint,
+            let spare = slot(of: member), isFollowing(spare)
+        else { return false }
+        let distance = member.rawValue &- id.rawValue
+        let result = quorum.result { node in
+            guard node != id else { return .granted }
+            guard node.rawValue &- id.rawValue < distance, let slot = slot(of: node) else { return .rejected }
+            return isFollowing(slot) && progress[slot].match >= progress[spare].match ? .granted : .rejected
+        }
+        return result == .won
+    }
+
+    private func isFollowing(_ slot: Int) -> Bool { progress[slot].state == .replicate && !progress[slot].isRecovering }
+
     /// Whether only this leader's own log write delays a commit.
     public var awaitsOwnDisk: Bool {
         guard role == .leader, durableIndex < lastIndex else { return false }

@@ -36,6 +36,9 @@ extension HostCounters {
             text.sample("strata_peer_sent_bytes_total", [("peer", peer)], Double(bytes))
         }
         write(
+            "strata_raft_spare_appends_total", .counter,
+            "Appends that could wait for later ones, as processors were short and no commit needed them.", spareAppends)
+        write(
             "strata_writes_held_seconds_total", .counter, "Time for which writes were throttled for the store.",
             throttledNanoseconds, scale: 1e-9)
         write("strata_host_waiting_requests", .gauge, "Requests that wait for a leader or a quorum.", waitingRequests)

@@ -61,8 +61,13 @@ final class StorageThread: @unchecked Sendable {
     }
 
     private func loop() {
+        var wait = ProcessorWait()
         while let requests = next() {
             for pass in StorageTurn(requests).passes(batchesGain: batches) { perform(pass) }
+            let now = MonotonicClock.now()
+            if wait.showsShortage(now: now, statistics: ProcessorWait.statisticsOfThisThread) {
+                inbox.shortOfProcessorsUntil.store(now + ProcessorWait.shortageTime, ordering: .relaxed)
+            }
         }
     }
 

@@ -261,11 +261,21 @@ extension Group {
         guard let first = message.entries.first, let last = message.entries.last else {
             var message = message
             if message.kind == .heartbeat { message.rejectHint = machine.startOffset }
-            return context.outbox.add(message, of: id, lane: mustStayBehindEntries(message) ? .bulk : .control)
+            guard mustStayBehindEntries(message) else { return context.outbox.add(message, of: id, lane: .control) }
+            return sendInOrder(message, frames: FrameBatch())
         }
         // Drop the message if its frames were evicted. The follower's next answer makes the core resend them.
         guard let frames = log.frames(from: first.index, through: last.index) else { return }
-        context.outbox.add(message, of: id, frames: frames)
+        sendInOrder(message, frames: frames)
+    }
+
+    private func sendInOrder(_ message: Message, frames: FrameBatch) {
+        // Where followers serve reads, those wait for the newest entries.
+        guard context.isShortOfProcessors, message.kind == .append, !machine.isReadOnFollowers,
+            ask({ $0.isSpare(message.to) })
+        else { return context.outbox.add(message, of: id, frames: frames) }
+        HostCounters.add(to: context.counters.spareAppends)
+        context.outbox.add(spare: message, of: id, frames: frames, now: context.now)
     }
 
     /// Whether a message without entries must not overtake those that carry some.

@@ -120,7 +120,7 @@ extension ClusterHost {
         guard let group = group(id) else { return }
         if group.core.role == .leader, let successor = successor(of: group) {
             group.step(.transferLeadership(to: successor))
-            outbox.flush()
+            outbox.flush(now: now)
         }
         remove(group)
         group.failRequests(

@@ -61,7 +61,7 @@ extension ClusterHost {
             group.log.drainRequests(into: &requests)
         }
         if !requests.isEmpty { environment.submit(together: requests) }
-        outbox.flush()
+        outbox.flush(now: now)
     }
 
     /// Applies a bounded amount of committed entries. Returns the groups that have more to do at once.
@@ -89,7 +89,7 @@ extension ClusterHost {
         guard changed.contains(where: { $0.core.role == .leader }) else { return }
         membership.noteChange(now: now)
         announceLeaderships(among: changed)
-        outbox.flush()
+        outbox.flush(now: now)
     }
 
     private func leadership(of group: Group) -> String {

@@ -30,6 +30,9 @@ final class HostContext {
     /// See ``HostInbox/isDiskLow``.
     var isDiskLow: Bool { inbox.isDiskLow.load(ordering: .relaxed) }
 
+    /// See ``HostInbox/shortOfProcessorsUntil``.
+    var isShortOfProcessors: Bool { now < inbox.shortOfProcessorsUntil.load(ordering: .relaxed) }
+
     /// The most bytes of a received snapshot. It may use the reserve, because it replaces the state and the log.
     var snapshotBytesMax: UInt64 {
         max(inbox.followerRoom.load(ordering: .relaxed), inbox.followerReserve.load(ordering: .relaxed))

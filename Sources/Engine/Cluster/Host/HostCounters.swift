@@ -38,6 +38,8 @@ public final class HostCounters: Sendable {
     public let underReplicatedPartitions = Atomic<UInt64>(0)
     /// Replication lag and snapshot progress, refreshed once a second.
     public let progress = Mutex(ReplicationProgress())
+    /// Appends that were allowed to wait for later ones, because no commit needed them.
+    package let spareAppends: Atomic<UInt64> = Atomic(0)
     /// Refreshed at least once a second.
     package let missingReplicas: Mutex<MissingReplicas> = Mutex(MissingReplicas())
 

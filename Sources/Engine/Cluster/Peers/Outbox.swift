@@ -1,5 +1,6 @@
 // Messages of one turn on their way out, in a control and a bulk buffer for each peer, so that the messages of many
-// groups share a batch.
+// groups share a batch. A bulk buffer that holds only spare appends may wait for those of later turns
+// (Docs/Decisions/0024-spare-appends-wait.md).
 import Base
 import Raft
 import SegmentedLog
@@ -10,12 +11,23 @@ final class Outbox {
     /// The control bytes of one turn beyond which answers with bytes take the bulk lane, and so delay no heartbeat.
     static let controlAnswerBytesMax: Int = 64 * 1024
 
+    /// Spare appends leave with the first turn after this many nanoseconds, or once they have this many bytes.
+    static let spareTimeMax: UInt64 = 30_000_000
+    static let spareBytesMax: Int = 64 * 1024
+
     private struct Peer {
         var id: NodeID
         var control = ByteWriter()
         var bulk = PeerBatchWriter()
         /// Handed to the transport so far.
         var bytesSent: UInt64 = 0
+        /// The bytes of `bulk` that are spare appends, and when they must leave.
+        var spareBytes: Int = 0
+        var spareDue: UInt64 = 0
+
+        func mayWait(now: UInt64) -> Bool {
+            spareBytes == bulk.byteCount && spareBytes < Outbox.spareBytesMax && now < spareDue
+        }
     }
 
     /// Peers are never removed; a departed peer keeps empty buffers.
@@ -49,6 +61,16 @@ final class Outbox {
     func add(_ message: Message, of group: GroupID, frames: FrameBatch) {
         let position = position(of: message.to)
         peers[position].bulk.add(message, of: group, frames: frames)
+        if peers[position].bulk.byteCount >= Self.batchBytesMax { sendBulk(position) }
+    }
+
+    /// Adds an append that no commit waits for. Any other message of the bulk lane takes it along.
+    func add(spare message: Message, of group: GroupID, frames: FrameBatch, now: UInt64) {
+        let position = position(of: message.to)
+        let before = peers[position].bulk.byteCount
+        if before == 0 { peers[position].spareDue = now + Self.spareTimeMax }
+        peers[position].bulk.add(message, of: group, frames: frames)
+        peers[position].spareBytes += peers[position].bulk.byteCount - before
         if peers[position].bulk.byteCount >= Self.batchBytesMax { sendBulk(position) }
     }
 
@@ -103,18 +125,21 @@ final class Outbox {
         environment.send(PeerBatch(message), lane: .snapshot, to: peer)
     }
 
-    /// Hands everything to the transport, control traffic first.
-    func flush() {
+    /// Hands everything to the transport, control traffic first, except for spare appends that may still wait.
+    func flush(now: UInt64) {
         for position in peers.indices where !peers[position].control.bytes.isEmpty {
             peers[position].bytesSent += UInt64(peers[position].control.bytes.count)
             environment.send(PeerBatch(peers[position].control.bytes), lane: .control, to: peers[position].id)
             peers[position].control = ByteWriter()
         }
-        for position in peers.indices where !peers[position].bulk.isEmpty { sendBulk(position) }
+        for position in peers.indices where !peers[position].bulk.isEmpty && !peers[position].mayWait(now: now) {
+            sendBulk(position)
+        }
     }
 
     private func sendBulk(_ position: Int) {
         let batch = peers[position].bulk.take()
+        peers[position].spareBytes = 0
         peers[position].bytesSent += UInt64(batch.byteCount)
         environment.send(batch, lane: .bulk, to: peers[position].id)
     }

@@ -1,0 +1,34 @@
+// Tells whether a thread spends much of its time waiting for a processor, by the statistics of the kernel's scheduler.
+// Without those statistics, processors never count as short.
+import Glibc
+
+/// One thread's waits, looked at from time to time.
+struct ProcessorWait {
+    /// Nanoseconds between two looks, and for which one look's shortage lasts.
+    static let interval: UInt64 = 200_000_000
+    static let shortageTime: UInt64 = 1_000_000_000
+    /// Processors are short if the thread waits for one of so many parts of the time.
+    static let parts: UInt64 = 8
+
+    private var looked: UInt64 = 0
+    private var waited: UInt64?
+
+    /// Looks again if it is time, and says whether the thread has waited much since the last look.
+    /// - Parameter statistics: returns the thread's nanoseconds on a processor and waiting for one, as text.
+    mutating func showsShortage(now: UInt64, statistics: () -> String?) -> Bool {
+        guard now >= looked + Self.interval else { return false }
+        let elapsed = now - exchange(&looked, with: now)
+        let total = statistics()?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }
+        guard let before = exchange(&waited, with: total), let total, total >= before else { return false }
+        return total - before >= elapsed / Self.parts
+    }
+
+    static func statisticsOfThisThread() -> String? {
+        let file = open("/proc/thread-self/schedstat", O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
+        var bytes = [UInt8](repeating: 0, count: 64)
+        let count = read(file, &bytes, bytes.count)
+        return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
+    }
+}
