@@ -54,7 +54,7 @@ import Testing
         let outbox = Outbox(environment: host)
         var frames = FrameBatch()
         frames.append(
-            kind: .command, index: 2, term: 1, baseOffset: 0, recordCount: 1,
+            kind: .command, index: 2, term: 1, baseOffset: 0, recordCount: 0,
             payload: [UInt8](repeating: 1, count: Outbox.spareBytesMax))
         outbox.add(spare: append(1), of: .firstPartition, frames: frames, now: 0)
         outbox.flush(now: 0)
