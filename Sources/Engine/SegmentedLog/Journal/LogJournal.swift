@@ -45,8 +45,6 @@ package final class LogJournal: Sendable {
     private struct Entry: Sendable {
         /// Nil once the log has synced it.
         var file: (any File)?
-        /// Where the first of its records belongs.
-        let start: UInt64
         let writer: SegmentedLog.Writer
     }
 
@@ -76,11 +74,12 @@ package final class LogJournal: Sendable {
     private static let retryFactor: Int = 1000
     /// A checkpoint begins when this share of the ring is used, and aims to end before the second one is.
     private static let checkpointShares: ClosedRange<Double> = 0.5...0.75
-    /// A checkpoint gives the disk this many bytes at a time, because a write of the journal waits behind them.
+    /// A log's bytes go to the disk in steps of this size as they come, because a write of the journal waits behind
+    /// them. A checkpoint then finds less than a step in each log.
     private static let stepBytes: Int = 256 * 1024
-    /// Nanoseconds between the steps of a checkpoint that has time, and between the writes that make the file.
+    /// Nanoseconds between the logs of a checkpoint that has time, and between the writes that make the file.
     private static let checkpointPause: UInt64 = 4_000_000
-    private static let creationPause: UInt64 = 500_000
+    private static let creationPause: UInt64 = 6_000_000
 
     private let paths: JournalPaths
     private let id: UInt64
@@ -186,8 +185,21 @@ package final class LogJournal: Sendable {
             guard isWritten else { break }
             done = end
         }
+        for place in 0..<done { Self.writeBackStep(endedBy: appends[place]) }
         planCheckpoint { $0.ring.usedShare >= Self.checkpointShares.lowerBound }
         return done
+    }
+
+    /// Starts to write the step that an append has completed, if any. Each log's steps begin at another page, because
+    /// the partitions of a topic grow at the same pace.
+    private static func writeBackStep(endedBy append: borrowing Append) {
+        let (step, page) = (UInt64(stepBytes), UInt64(JournalHeader.blockBytes))
+        let shift = append.log.directory.utf8.suffix(4).reduce(0) { $0 * 10 + UInt64($1) } * 39 * page % step
+        let end = append.position + UInt64(append.marker.count + append.frames.count)
+        let excess = (end + shift) % step
+        guard excess < end - append.position else { return }
+        let count = min(step, end - excess)
+        append.file.startWriteback(at: end - excess - count, count: Int(count))
     }
 
     private static func list(_ append: borrowing Append, in state: inout State) {
@@ -197,7 +209,7 @@ package final class LogJournal: Sendable {
             return
         }
         guard state.current[append.log.directory]?.file !== append.file else { return }
-        state.current[append.log.directory] = Entry(file: append.file, start: append.position, writer: writer)
+        state.current[append.log.directory] = Entry(file: append.file, writer: writer)
     }
 
     private func add(_ append: borrowing Append, to batch: inout JournalBatch) -> Bool {
@@ -303,7 +315,9 @@ package final class LogJournal: Sendable {
         guard let journal, !ring.isEmpty else { return }
         let unsynced = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.file != nil }
         for (number, entry) in unsynced.enumerated() {
-            if !isUrgent { writeBack(entry, progress: Double(number + 1) / Double(unsynced.count)) }
+            if !isUrgent, hasTime(progress: Double(number + 1) / Double(unsynced.count)) {
+                options.pause(Self.checkpointPause)
+            }
             try sync(entry)
         }
         try checkHealth()
@@ -315,18 +329,12 @@ package final class LogJournal: Sendable {
         }
     }
 
-    /// Brings a log's bytes to the disk in steps, and pauses as long as the ring fills more slowly than the checkpoint
-    /// goes on.
-    /// - Parameter progress: the share of the checkpoint that is done after this log.
-    private func writeBack(_ entry: Entry, progress: Double) {
-        guard let file = entry.file, let end = try? file.size() else { return }
+    /// Whether the ring fills more slowly than the checkpoint goes on.
+    /// - Parameter progress: the share of the checkpoint that is done after the next log.
+    private func hasTime(progress: Double) -> Bool {
         let shares = Self.checkpointShares
         let allowed = shares.lowerBound + progress * (shares.upperBound - shares.lowerBound)
-        for start in stride(from: entry.start, to: end, by: Self.stepBytes) {
-            guard state.withLock({ $0.ring.usedShare }) < allowed else { return }
-            file.startWriteback(at: start, count: Self.stepBytes)
-            options.pause(Self.checkpointPause)
-        }
+        return state.withLock { $0.ring.usedShare } < allowed
     }
 
     private func sync(_ entry: Entry) throws(FileIOError) {
