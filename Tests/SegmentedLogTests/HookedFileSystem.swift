@@ -8,6 +8,9 @@ final class HookedFileSystem: FileSystem {
     /// The next read of any file calls this once, between its two halves.
     private let hook = Mutex<(@Sendable () -> Void)?>(nil)
 
+    /// By path, what was to be written back.
+    let writebacks = Mutex<[String: [Range<UInt64>]]>([:])
+
     let batchesGain: Bool
 
     init(_ base: any FileSystem, batchesGain: Bool = false) {
@@ -72,6 +75,9 @@ private final class HookedFile: File {
         try base.write(buffers, at: position, durability: durability)
     }
     func sync() throws(FileIOError) { try base.sync() }
+    func startWriteback(at position: UInt64, count: Int) {
+        owner.writebacks.withLock { $0[path, default: []].append(position..<position + UInt64(count)) }
+    }
     func truncate(to size: UInt64) throws(FileIOError) { try base.truncate(to: size) }
     func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {
         try base.zeroFill(at: position, count: count)

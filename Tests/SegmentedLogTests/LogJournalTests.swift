@@ -325,4 +325,39 @@ import Testing
         #expect(Array(memory[..<60]) == header + sum(body) + sum(header + sum(body)) + body)
         #expect(memory[60...].allSatisfy { $0 == 0 })
     }
+
+    @Test func logsOfOnePaceAreWrittenBackInStepsAndInTurn() throws {
+        let folder = try Folder(seed: 1, logs: 0)
+        let (disk, later) = (HookedFileSystem(folder.disk), Folder.Later())
+        var options = LogJournal.Options()
+        options.fileBytes = 16 << 20
+        let journal = LogJournal(
+            directory: "data", id: 1, fileSystem: disk, options: options, isAllowed: { true },
+            background: { work in later.work.withLock { $0.append(work) } })
+        journal.noteMissedSavings(options.savingsBeforeCreation)
+        later.work.withLock { $0.popLast() }?()
+        let logs = try (0..<4).map {
+            try SegmentedLog.open(
+                directory: "data/\($0)", fileSystem: disk, options: SegmentedLog.Options(), floor: nil, journal: journal
+            )
+        }
+        for index in 1...100 as ClosedRange<UInt64> {
+            var batch = FrameBatch()
+            batch.append(
+                kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0,
+                payload: [UInt8](repeating: 1, count: 10_000))
+            var appends = logs.map { LogAppend($0, batch, durability: .power) }
+            SegmentedLog.append(together: &appends)
+            #expect(appends.allSatisfy { $0.isJournaled })
+        }
+        let step: UInt64 = 256 * 1024
+        let files = disk.writebacks.withLock { $0 }
+        #expect(Set(files.values.map { $0[0].upperBound }).count == logs.count)
+        for (path, ranges) in files {
+            let size = try disk.open(path, .readWrite).size()
+            #expect(ranges.map(\.lowerBound) == [0] + ranges.dropLast().map(\.upperBound))
+            #expect(ranges.allSatisfy { $0.count <= step && $0.upperBound % 4096 == 0 })
+            #expect((size - step + 1...size).contains(ranges[ranges.count - 1].upperBound))
+        }
+    }
 }
