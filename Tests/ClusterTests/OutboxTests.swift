@@ -29,7 +29,7 @@ import Testing
             let start = round * Outbox.spareTimeMax
             for (index, now) in [(1, start), (2, start + Outbox.spareTimeMax - 1)] as [(LogIndex, UInt64)] {
                 outbox.add(spare: append(index), of: .firstPartition, frames: FrameBatch(), now: now)
-                outbox.add(append(0), of: .firstPartition, lane: .control)
+                outbox.add(control: append(0), of: .firstPartition)
                 outbox.flush(now: now)
             }
             #expect(batches(host).count == round)

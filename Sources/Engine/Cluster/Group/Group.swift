@@ -261,7 +261,7 @@ extension Group {
         guard let first = message.entries.first, let last = message.entries.last else {
             var message = message
             if message.kind == .heartbeat { message.rejectHint = machine.startOffset }
-            guard mustStayBehindEntries(message) else { return context.outbox.add(message, of: id, lane: .control) }
+            guard mustStayBehindEntries(message) else { return context.outbox.add(control: message, of: id) }
             return sendInOrder(message, frames: FrameBatch())
         }
         // Drop the message if its frames were evicted. The follower's next answer makes the core resend them.

@@ -47,14 +47,10 @@ final class Outbox {
         return peers.count - 1
     }
 
-    /// Adds a message of a group that carries no entries.
-    func add(_ message: Message, of group: GroupID, lane: PeerLane) {
+    /// Adds a message of a group that carries no entries, and may overtake those that do.
+    func add(control message: Message, of group: GroupID) {
         let position = position(of: message.to)
-        if lane == .bulk {
-            PeerCodec.encode(message, group: group, frames: FrameBatch(), into: &peers[position].bulk.end)
-        } else {
-            PeerCodec.encode(message, group: group, frames: FrameBatch(), into: &peers[position].control)
-        }
+        PeerCodec.encode(message, group: group, frames: FrameBatch(), into: &peers[position].control)
     }
 
     /// Adds a message of a group with the frames of its entries.
@@ -69,9 +65,9 @@ final class Outbox {
         let position = position(of: message.to)
         let before = peers[position].bulk.byteCount
         if before == 0 { peers[position].spareDue = now + Self.spareTimeMax }
-        peers[position].bulk.add(message, of: group, frames: frames)
-        peers[position].spareBytes += peers[position].bulk.byteCount - before
-        if peers[position].bulk.byteCount >= Self.batchBytesMax { sendBulk(position) }
+        add(message, of: group, frames: frames)
+        // A batch that became full has left.
+        if !peers[position].bulk.isEmpty { peers[position].spareBytes += peers[position].bulk.byteCount - before }
     }
 
     func add(_ forward: ForwardedProposal, to peer: NodeID) {

@@ -77,6 +77,9 @@ package final class LogJournal: Sendable {
     /// A log's bytes go to the disk in steps of this size as they come, because a write of the journal waits behind
     /// them. A checkpoint then finds less than a step in each log.
     private static let stepBytes: Int = 256 * 1024
+    /// Pages between the steps of logs whose numbers follow each other. It is the golden section of a step's 64 pages,
+    /// which spreads any number of logs evenly.
+    private static let stepShiftPages: UInt64 = 39
     /// Nanoseconds between the logs of a checkpoint that has time, and between the writes that make the file.
     private static let checkpointPause: UInt64 = 4_000_000
     private static let creationPause: UInt64 = 6_000_000
@@ -194,7 +197,8 @@ package final class LogJournal: Sendable {
     /// the partitions of a topic grow at the same pace.
     private static func writeBackStep(endedBy append: borrowing Append) {
         let (step, page) = (UInt64(stepBytes), UInt64(JournalHeader.blockBytes))
-        let shift = append.log.directory.utf8.suffix(4).reduce(0) { $0 * 10 + UInt64($1) } * 39 * page % step
+        let number = append.log.directory.utf8.suffix(4).reduce(0) { $0 * 10 + UInt64($1) }
+        let shift = number * stepShiftPages * page % step
         let end = append.position + UInt64(append.marker.count + append.frames.count)
         let excess = (end + shift) % step
         guard excess < end - append.position else { return }
