@@ -168,6 +168,21 @@ import Testing
         #expect(ends.receive(ends.client) == "too")
     }
 
+    @Test func aSocketTurnsDeafOnlyWhenItsBytesAreAcknowledged() throws {
+        let ends = try Ends()
+        ends.proxy.cut(from: 0, to: 1)
+        try ends.waitForProxy()
+        var chunk = [UInt8](repeating: 1, count: 1 << 20)
+        while Glibc.send(ends.client, chunk, chunk.count, Int32(MSG_DONTWAIT)) > 0 {}
+        #expect(!Deafness.set(true, on: ends.client))
+        ends.proxy.heal()
+        try eventually("the bytes are acknowledged") {
+            while recv(ends.server, &chunk, 1 << 20, Int32(MSG_DONTWAIT)) > 0 {}
+            return ends.unacknowledged(ends.client) == 0
+        }
+        #expect(Deafness.set(true, on: ends.client))
+    }
+
     @Test func anAttemptToConnectIntoABlackHoleHangs() throws {
         let ends = try Ends()
         ends.proxy.cut(from: 0, to: 1, .blackHole)
