@@ -45,7 +45,10 @@ extension LSMStore {
                 guard case .absent = view.recent(key, hash: hash, sequence: sequence) else { return nil }
                 return try view.version.missingBlock(key, hash: hash)
             }
-            guard let read, !reads.contains(where: { $0.isSame(as: read) }) else { continue }
+            // By place: a copy of a read counts a reference to its table.
+            guard let read,
+                !reads.indices.contains(where: { reads[$0].number == read.number && reads[$0].table === read.table })
+            else { continue }
             reads.append(read)
             bytes += Int(read.handle.size)
         }
@@ -72,22 +75,14 @@ struct BlockRead {
     let table: Table
     let number: Int
     let handle: BlockHandle
-
-    func isSame(as other: BlockRead) -> Bool { table === other.table && number == other.number }
 }
 
 extension Version {
     /// The first block that a search for `key` reads; nil if it is cached or all filters exclude the key.
     func missingBlock(_ key: UnsafeRawBufferPointer, hash: UInt64) throws(StorageError) -> BlockRead? {
-        for table in levels[0] where table.metadata.covers(key) && table.mayContain(hash) {
-            return try table.missingBlock(key)
-        }
-        for tables in levels[1...] where !tables.isEmpty {
-            let number = tables.partitioningIndex { !$0.metadata.lies(before: key) }
-            guard number < tables.count, tables[number].metadata.covers(key), tables[number].mayContain(hash) else {
-                continue
-            }
-            return try tables[number].missingBlock(key)
+        var run = 0
+        while let table = fences.next(covering: key, from: &run) {
+            if table.mayContain(hash) { return try table.missingBlock(key) }
         }
         return nil
     }

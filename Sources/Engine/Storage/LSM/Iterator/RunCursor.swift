@@ -186,11 +186,11 @@ struct RunCursor: ~Copyable {
     }
 }
 
-extension Array {
-    /// The first index whose element satisfies `belongs`, or `count`. All matching elements must come last.
+extension RandomAccessCollection where Index == Int {
+    /// The first index whose element satisfies `belongs`, or `endIndex`. All matching elements must come last.
     func partitioningIndex(_ belongs: (Element) -> Bool) -> Int {
-        var low = 0
-        var high = count
+        var low = startIndex
+        var high = endIndex
         while low < high {
             let middle = (low + high) / 2
             if belongs(self[middle]) { high = middle } else { low = middle + 1 }

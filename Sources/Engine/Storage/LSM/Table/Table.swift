@@ -6,6 +6,7 @@ internal import Memory
 final class Table: Sendable {
     let file: any File
     let metadata: TableMetadata
+    let fence: TableFence
     let identity: TableIdentity
     /// Nil when the table has none.
     let rangeDeletes: RangeTombstones?
@@ -63,6 +64,7 @@ final class Table: Sendable {
         self.file = file
         self.cache = cache
         self.metadata = metadata
+        fence = TableFence(metadata)
         self.identity = identity
         self.indexBuffer = indexBuffer
         self.filterBuffer = filterBuffer

@@ -14,6 +14,7 @@ final class Version: Sendable {
     /// Level 0 newest first, deeper levels by smallest key.
     let levels: [[Table]]
     private let sizes: [UInt64]
+    let fences: TableFences
     /// Bytes of all indexes and filters, without the parts of two-level indexes.
     let pinnedBytes: Int
     /// The range deletes of all tables.
@@ -24,6 +25,7 @@ final class Version: Sendable {
     init(levels: [[Table]], generation: UInt64 = 0) {
         self.generation = generation
         self.levels = levels
+        fences = TableFences(runs: Self.runs(of: levels))
         rangeDeletes = levels.flatMap { $0.compactMap { $0.rangeDeletes } }
         pinnedBytes = levels.reduce(0) { $0 + $1.reduce(0) { $0 + $1.pinnedBytes } }
         sizes = levels.map { tables in tables.reduce(0) { $0 + $1.metadata.fileSize } }
@@ -35,7 +37,9 @@ final class Version: Sendable {
     static let empty = Version(levels: Array(repeating: [], count: levelCount))
 
     /// The sorted runs: each table of level 0, each deeper level as a whole.
-    var runs: [[Table]] {
+    var runs: [[Table]] { Self.runs(of: levels) }
+
+    private static func runs(of levels: [[Table]]) -> [[Table]] {
         levels[0].map { [$0] } + levels[1...].filter { !$0.isEmpty }
     }
 
@@ -76,15 +80,9 @@ final class Version: Sendable {
     private func search(
         _ key: UnsafeRawBufferPointer, _ ask: (Table) throws(StorageError) -> Lookup?
     ) throws(StorageError) -> Lookup? {
-        for table in levels[0] where table.metadata.covers(key) {
+        var run = 0
+        while let table = fences.next(covering: key, from: &run) {
             let found = try ask(table)
-            if case .absent? = found { continue }
-            return found
-        }
-        for tables in levels[1...] where !tables.isEmpty {
-            let number = tables.partitioningIndex { !$0.metadata.lies(before: key) }
-            guard number < tables.count, tables[number].metadata.covers(key) else { continue }
-            let found = try ask(tables[number])
             if case .absent? = found { continue }
             return found
         }
